@@ -49,25 +49,33 @@ def no_open_vswitch() -> Obj:
     """Return the MachineConfig that leaves Open vSwitch to the DPU.
 
     ovnkube on a host reads the address of the card's port, which `ovs-configuration.service` would move to a bridge.
-    Disabling the Open vSwitch units is not enough, because `nmstate-configuration.service` requires them. A mask
-    would outlive this MachineConfig: the machine-config-daemon removes it only for `mask: false`, which the workers'
-    configuration does not have (`writeUnit` in MCO's pkg/daemon/file_writers.go). It does remove drop-ins.
+    Other units fail without Open vSwitch, or wait for it indefinitely while the kubelet waits for them. They come from
+    MCO's templates/common; tools/lab/hosts/worker-config.yaml describes each.
+
+    Disabling a unit is not enough, because systemd still starts it for any unit that requires it. A mask would outlive
+    this MachineConfig: the machine-config-daemon removes it only for `mask: false`, which the workers' configuration
+    does not have (`writeUnit` in MCO's pkg/daemon/file_writers.go). So each unit gets a drop-in with a false condition.
+    A skipped unit does not fail those that require it, and a drop-in for a unit that does not exist is ignored.
     """
     dropins = [{"name": "90-dpu-network-operator.conf", "contents": _NEVER_START}]
-    units = [
+    units: list[Obj] = [
+        {"name": "mtu-migration.service"},
+        {"name": "nmstate-configuration.service"},
+        {"name": "openvswitch-ipsec.service"},
         # `mask: false` removes the mask that earlier releases set.
-        {"name": "openvswitch.service", "enabled": False, "mask": False, "dropins": dropins},
+        {"name": "openvswitch.service", "enabled": False, "mask": False},
         {"name": "ovs-configuration.service", "enabled": False},
-        {"name": "ovs-vswitchd.service", "dropins": dropins},
-        {"name": "ovsdb-server.service", "enabled": False, "dropins": dropins},
+        {"name": "ovs-vswitchd.service"},
+        {"name": "ovsdb-server.service", "enabled": False},
         {"name": "wait-for-br-ex-up.service", "enabled": False},
+        {"name": "wait-for-ipsec-connect.service"},
     ]
     meta = _meta(MACHINE_CONFIG_REF)
     meta["labels"][ROLE_LABEL] = POOL
     config = {
         "ignition": {"version": IGNITION_VERSION},
         "storage": {"files": [file_entry(_NETWORK_MANAGER, TreeFile(0o644, _UNMANAGED_DEVICES))]},
-        "systemd": {"units": units},
+        "systemd": {"units": [unit | {"dropins": dropins} for unit in units]},
     }
     return _object(MACHINE_CONFIG_REF, meta, spec={"config": config})
 

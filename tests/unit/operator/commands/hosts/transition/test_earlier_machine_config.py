@@ -1,0 +1,32 @@
+"""A host that runs with the MachineConfig of release 0.2.0."""
+
+import pytest
+
+from dpu_operator.model.objects import ref_of
+from tests.unit.operator.commands.hosts.released import machine_config_of_0_2_0
+from tests.unit.operator.commands.hosts.transition.world import HOST
+
+
+@pytest.fixture
+def outdated(world, command):
+    command.hand_over()
+    config = machine_config_of_0_2_0()
+    world.tenant.apply_now(ref_of(config), config)
+    world.settle()
+    world.assert_served()
+    world.reboots.clear()
+    return world
+
+
+def test_only_a_hand_over_needs_apply(outdated, command):
+    command.take_back()
+    outdated.assert_own_network()
+    assert outdated.reboots == ["worker"]
+    assert "Run this command with --apply first" in command.hand_over(code=3).err
+
+
+def test_apply_reboots_the_host_once(outdated, command):
+    assert f"  reboots {HOST}\n" in command("--apply", code=0).out
+    outdated.settle()
+    outdated.assert_served()
+    assert outdated.reboots == ["dpu-host"]
