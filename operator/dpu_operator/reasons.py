@@ -412,6 +412,9 @@ class Reason(Explained):
         "a host is half way through its hand-over or take-back",
         "unless the command is still running, run it again. `Degraded` follows when the host has been NotReady for 30 "
         "minutes")
+    VERIFICATION_FAILED = ("VerificationFailed", Course.PERSISTENT,
+        "a host failed the test with real traffic at the end of its hand-over, and was left cordoned",
+        "fix the cause that `dpu-operator verify` shows and repeat the hand-over, or take the host back")
     HOST_NOT_READY = ("HostNotReady", Course.SLOW,
         "a host is not Ready in the tenant", "check its DPU with `dpu-operator explain`, then the host's kubelet")
     LEASE_ENDED = ("LeaseEnded", Course.PERSISTENT,

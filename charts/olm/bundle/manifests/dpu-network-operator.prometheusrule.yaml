@@ -66,7 +66,7 @@ spec:
       expr: |
         max by (namespace, resource, dpu) (
           dpu_operator_dpu_unwell{
-            reason=~"OvnKubeNotReady|Blocked|Degraded|RebootRequired|LeaseEnded|HostNotReady|HandOverIncomplete"}
+            reason=~"OvnKubeNotReady|Blocked|Degraded|RebootRequired|LeaseEnded|HostNotReady|HandOverIncomplete|VerificationFailed"}
         )
       for: 10m
       labels:

@@ -88,7 +88,8 @@ def add(commands: Commands) -> None:
     )  # fmt: skip
     command.add_argument(
         "--verify", action=argparse.BooleanOptionalAction,
-        help="after each hand-over, test the host as `dpu-operator verify` does; default: only for several hosts",
+        help="test each host as `dpu-operator verify` does, before it is uncordoned; default: for several hosts,\n"
+        "and for one whose verification has failed or was interrupted",
     )  # fmt: skip
     command.add_argument(
         "--dry-run", action="store_true",

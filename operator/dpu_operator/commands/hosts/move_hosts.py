@@ -17,7 +17,6 @@ from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.output import Output
 from dpu_operator.commands.hosts.rollout import Rollout
 from dpu_operator.commands.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
-from dpu_operator.commands.hosts.verification import is_unverified
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_shared import console
@@ -33,10 +32,10 @@ def main(arguments: argparse.Namespace) -> int:
     infra = None if arguments.hand_over is None else admin_access(arguments.infra, arguments.context or "")
     config, tenant = load_config(Path(arguments.filename)), admin_access(arguments.kubeconfig)
     connect, output = partial(observer.connect, config, tenant, infra), Output(arguments)
-    verify = infra is not None and (output.several if arguments.verify is None else arguments.verify)
+    verify = True if output.several and arguments.verify is None else arguments.verify
     transitions = asyncio.run(_check(connect, arguments, verify=verify))
     max_unavailable = arguments.max_unavailable or 1
-    rollout = Rollout(transitions, max_unavailable=max_unavailable, timeout=arguments.timeout, verify=verify)
+    rollout = Rollout(transitions, max_unavailable=max_unavailable, timeout=arguments.timeout)
     if arguments.dry_run:
         output.dry_run(transitions)
         return REJECTED if rollout.first_failure else 0
@@ -58,16 +57,16 @@ def main(arguments: argparse.Namespace) -> int:
     return failure.code if failure else 0
 
 
-async def _check(connect: _Connect, arguments: argparse.Namespace, *, verify: bool) -> list[Transition]:
+async def _check(connect: _Connect, arguments: argparse.Namespace, *, verify: bool | None) -> list[Transition]:
     """Return the checked transitions of the selected hosts, in the order in which they start."""
     async with connect() as clusters:
         names = list(dict.fromkeys(arguments.hand_over or arguments.take_back or ()))
         names = names or await _select(clusters, arguments.selector)
         seen = await clusters.observe(names)
-        transitions = [Transition(name, seen) for name in names]
+        transitions = [Transition(name, seen, verify=verify) for name in names]
         await map_concurrently(lambda each: each.check(clusters, seen), transitions)
     for each in transitions:
-        if not (each.failure or each.phases or (verify and is_unverified(each))):
+        if not (each.failure or each.phases):
             each.finish(seen)
     # A host that is handed over but not served goes first: whatever is wrong with it may happen to the others too.
     return sorted(transitions, key=lambda each: each.changes_host)

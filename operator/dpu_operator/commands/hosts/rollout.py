@@ -31,14 +31,11 @@ class Rollout:
         transitions: in the order in which they start.
         max_unavailable: how many may be in progress at once, after the first has finished.
         timeout: seconds for each host, from when it starts or no longer waits for other hosts of this command.
-        verify: whether a host is done only after real traffic has passed.
 
     """
 
-    def __init__(
-        self, transitions: Sequence[Transition], *, max_unavailable: int, timeout: float | None, verify: bool
-    ) -> None:
-        self._verifications = Verifications() if verify else None
+    def __init__(self, transitions: Sequence[Transition], *, max_unavailable: int, timeout: float | None) -> None:
+        self._verifications = Verifications()
         self.transitions = transitions
         self.first_failure = next((each.failure for each in transitions if each.failure), None)
         self._max_unavailable = max_unavailable
@@ -65,8 +62,7 @@ class Rollout:
         try:
             await self._loop(clusters, report)
         finally:
-            if self._verifications:
-                await self._verifications.cancel()
+            await self._verifications.cancel()
 
     async def _loop(self, clusters: Observer, report: Callable[[], None]) -> None:
         repeats = 0
@@ -109,22 +105,27 @@ class Rollout:
         """Return whether another host may start.
 
         At most one starts per observation, and only when the Nodes of the others show their transitions, because the
-        pool's check counts those. A host that is Degraded, or handed over but not served, holds up all further ones.
+        pool's check counts those. A host that is Degraded, being verified, or handed over but not served, holds up all
+        further ones.
         """
         in_flight = self.in_flight()
         on_course = all(each.is_under_way and not pool_state.trouble(each.host.node) for each in in_flight)
-        return on_course and len(in_flight) < self._limit and not self.first_failure
+        verifying = any(each.awaits_verification for each in in_flight)
+        return on_course and not verifying and len(in_flight) < self._limit and not self.first_failure
 
     async def _step(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
         try:
             transition.plan(seen)
             started = transition.status is Status.NOT_STARTED and await self._start(transition, clusters, seen)
-            if started and self._verifications:
+            if started and transition.verifies:
                 return  # the start has changed the Node, so the first step needs a new observation
             if transition.status is Status.IN_PROGRESS:
                 await transition.advance(clusters.tenant)
-            if transition.status is Status.IN_PROGRESS and not transition.phases:
-                await self._complete(transition, clusters, seen)
+            if transition.status is Status.IN_PROGRESS and transition.awaits_verification:
+                await self._verifications.poll(transition, clusters, seen)
+            elif transition.status is Status.IN_PROGRESS and not transition.phases:
+                transition.finish(seen)
+                self._limit = self._max_unavailable
         except ClusterUnreachableError as error:
             transition.lines = _waiting_for_server(error)
         except UserError as error:
@@ -139,18 +140,10 @@ class Rollout:
         transition.lines = transition.messages(Result.PENDING)
         if transition.lines:
             return False
-        if self._verifications:
+        if transition.verifies and transition.phases:
             await self._verifications.require(transition, clusters)
         transition.status = Status.IN_PROGRESS
         return True
-
-    async def _complete(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
-        """Accept a host whose last phase is complete, once it is verified. Until then, it keeps its slot."""
-        warnings = await self._verifications.poll(transition, clusters, seen) if self._verifications else []
-        if warnings is not None:
-            transition.finish(seen)
-            transition.lines = [*warnings, *transition.lines]
-            self._limit = self._max_unavailable
 
     def _timed(self) -> list[Transition]:
         return self.in_flight() or self._next()

@@ -18,7 +18,7 @@ from dpu_operator.commands.hosts.plan.checks import preflight
 from dpu_operator.commands.hosts.plan.checks.result import Check, Result
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.state import HostState
-from dpu_operator.commands.hosts.plan.steps import Action, Phase, Wait, pod_name, remaining
+from dpu_operator.commands.hosts.plan.steps import Action, Phase, Verify, Wait, pod_name, remaining
 from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.objects import Ref, ref_of
@@ -52,19 +52,31 @@ class Failure:
 
 
 class Transition:
-    """Moves one host to its DPU, or back to its own network if the observations have no infra cluster."""
+    """Moves one host to its DPU, or back to its own network if the observations have no infra cluster.
+
+    Args:
+        name: the host.
+        seen: the first observation.
+        verify: whether to verify a hand-over. If None, only a verification that an earlier command began is finished.
+
+    """
 
     host: HostState
     phases: Sequence[Phase]
     """The phases that remain."""
 
-    def __init__(self, name: str, seen: Observation) -> None:
+    def __init__(self, name: str, seen: Observation, *, verify: bool | None) -> None:
+        if name not in seen.nodes:
+            raise _unknown_node(name, seen)
         self.name = name
+        self.verifies = seen.infra is not None and (seen.host(name).is_unverified if verify is None else verify)
         self.status = Status.NOT_STARTED
         self.lines: Sequence[str] = ()
         """What it is doing or waiting for, and its result once it has finished."""
         self.failure: Failure | None = None
         self.checks: list[Check] = []
+        self.warnings: list[str] = []
+        """Shown with its result."""
         self._retry_at = 0.0
         """The monotonic time before which no eviction is repeated, because of a Retry-After."""
         self._own_progress = (
@@ -84,6 +96,10 @@ class Transition:
         """Whether more than waiting remains."""
         return any(isinstance(each.step, Action) for each in self.phases)
 
+    @property
+    def awaits_verification(self) -> bool:
+        return bool(self.phases) and isinstance(self.phases[0].step, Verify)
+
     def messages(self, result: Result) -> tuple[str, ...]:
         """Return the messages of the last checks that had this result."""
         return tuple(each.message for each in self.checks if each.result is result)
@@ -96,13 +112,12 @@ class Transition:
 
         """
         if self.name not in seen.pods:
-            known = ", ".join(sorted(seen.nodes)[:_SHOWN])
-            raise UserError(f"The tenant has no node {self.name}.", f"Use the name of a Node, such as: {known}.")
+            raise _unknown_node(self.name, seen)
         self.host = seen.host(self.name)
         if seen.infra is None:
             self.phases = remaining(take_back.phases(self.host))
         elif dpu := seen.dpus.get(self.name):
-            self.phases = remaining(hand_over.phases(self.host, dpu))
+            self.phases = remaining(hand_over.phases(self.host, dpu, verify=self.verifies))
         else:
             wait = Wait(f"a DPU to be mapped to {self.name}", f"See NodesMapped of OVNKubeConfig {seen.infra.owner}.")
             self.phases = [Phase(f"Map a DPU to {self.name}", wait)]
@@ -131,7 +146,7 @@ class Transition:
         step = self.phases[0].step if self.phases else None
         if isinstance(step, Wait):
             self.lines = [step.message]
-        elif step is not None:
+        elif isinstance(step, Action):
             with user_errors(api.access, "change nodes and evict pods", which="tenant"):
                 await self._execute(api, step)
 
@@ -141,7 +156,7 @@ class Transition:
         if self.host.cordoned:
             uncordon = f"`kubectl uncordon {quoted(self.name)}`"
             result += f" It is still cordoned; {uncordon} in the tenant makes it schedulable."
-        self.status, self.lines = Status.DONE, [result]
+        self.status, self.lines = Status.DONE, [*self.warnings, result]
 
     def fail(self, failure: Failure) -> None:
         self.status, self.failure, self.lines = Status.FAILED, failure, failure.lines
@@ -155,7 +170,7 @@ class Transition:
         if action.apply:
             await api.apply(ref_of(action.apply), action.apply)
         if action.patch:
-            if not await _patch(api, self.name, action.patch):
+            if not await patch_node(api, self.name, action.patch):
                 self.lines = ()
                 return
             self._initial_progress = None
@@ -173,7 +188,12 @@ class Transition:
         return Wait(subject, f"The tenant says{steps.quoted(result.message)}.").message if subject else ""
 
 
-async def _patch(api: Cluster, node: str, patch: Obj) -> bool:
+def _unknown_node(name: str, seen: Observation) -> UserError:
+    known = ", ".join(sorted(seen.nodes)[:_SHOWN])
+    return UserError(f"The tenant has no node {name}.", f"Use the name of a Node, such as: {known}.")
+
+
+async def patch_node(api: Cluster, node: str, patch: Obj) -> bool:
     """Patch a Node. Return False if it has changed or was deleted since it was observed."""
     try:
         await api.merge_patch(Ref(NODE, None, node), patch)

@@ -1,20 +1,19 @@
-"""Verifies each host of a rollout with real traffic, in the background, before the host counts as done."""
+"""Verifies each host of a rollout with real traffic, in the background, while the host is still cordoned."""
 
 import asyncio
 
-from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.common.infra_cluster import ClusterUnreachableError, user_errors
 from dpu_operator.commands.hosts.observer import Observer
+from dpu_operator.commands.hosts.plan import hand_over
 from dpu_operator.commands.hosts.plan.names import UNVERIFIED
 from dpu_operator.commands.hosts.plan.observation import Observation
-from dpu_operator.commands.hosts.transition import REJECTED, Failure, Transition
+from dpu_operator.commands.hosts.transition import ERROR, REJECTED, Failure, Transition, patch_node
 from dpu_operator.commands.hosts.verify.diagnosis import Line, Outcome
-from dpu_operator.kinds import NODE
-from dpu_operator.model.fields import map_at
-from dpu_operator.model.objects import Ref
+from dpu_operator.kinds import Obj
+from dpu_operator.plan.nodes.host_label import FAILED_CHECKS
+from dpu_shared.errors import UserError
 
-
-def is_unverified(transition: Transition) -> bool:
-    return UNVERIFIED in map_at(transition.host.node, "metadata", "annotations")
+_ADVICE = "The host stays cordoned. Fix the cause and run this again, add --no-verify to accept it, or take it back."
 
 
 class Verifications:
@@ -25,29 +24,35 @@ class Verifications:
 
     async def require(self, transition: Transition, clusters: Observer) -> None:
         """Record on the Node that the host must be verified, in case this command is interrupted before that."""
-        await _mark(clusters, transition.name, "")
+        await _patch(clusters, transition, {"metadata": {"annotations": {UNVERIFIED: ""}}})
 
-    async def poll(self, transition: Transition, clusters: Observer, seen: Observation) -> list[str] | None:
-        """Start or check on a host's verification. Return its warnings once it has passed, otherwise None.
-
-        A failed check fails the transition.
+    async def poll(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
+        """Start or check on a host's verification, and record its result on the Node.
 
         Raises:
-            UserError: the verification could not be carried out. The next call starts it again.
+            ClusterUnreachableError: the next call tries again.
 
         """
         task = self._tasks.get(transition.name)
         if task is None:
-            task = self._tasks[transition.name] = asyncio.create_task(_verify(clusters, seen, transition.name))
+            task = self._tasks[transition.name] = asyncio.create_task(clusters.verify(seen, transition.name))
         if not task.done():
             transition.lines = [f"Verifying {transition.name} with real traffic."]
-            return None
-        lines = self._tasks.pop(transition.name).result()
-        if failures := _messages(lines, Outcome.FAILED):
-            advice = "The host is handed over. Fix the cause and run this again, or take the host back."
-            transition.fail(Failure(REJECTED, (*failures, advice)))
-            return None
-        return _messages(lines, Outcome.WARNING)
+            return
+        try:
+            lines = task.result()
+        except ClusterUnreachableError:
+            del self._tasks[transition.name]
+            raise
+        except UserError as error:
+            failure = Failure(ERROR, (f"error: {error.message}", error.hint, _ADVICE))
+            await _fail(clusters, transition, "it could not run", failure)
+            return
+        if checks := ", ".join(line.check for line in lines if line.outcome is Outcome.FAILED):
+            await _fail(clusters, transition, checks, Failure(REJECTED, (*_messages(lines, Outcome.FAILED), _ADVICE)))
+            return
+        transition.warnings = _messages(lines, Outcome.WARNING)
+        await _patch(clusters, transition, {"metadata": {"annotations": {UNVERIFIED: None, FAILED_CHECKS: None}}})
 
     async def cancel(self) -> None:
         """Stop the verifications, and wait until they have deleted their namespaces."""
@@ -56,16 +61,15 @@ class Verifications:
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
 
 
-async def _verify(clusters: Observer, seen: Observation, host: str) -> list[Line]:
-    lines = await clusters.verify(seen, host)
-    if not _messages(lines, Outcome.FAILED):
-        await _mark(clusters, host, None)
-    return lines
+async def _fail(clusters: Observer, transition: Transition, checks: str, failure: Failure) -> None:
+    """Fail a transition once its Node shows that. After a conflict, the next poll tries again."""
+    if await _patch(clusters, transition, hand_over.failure_record(transition.host, checks)):
+        transition.fail(failure)
 
 
-async def _mark(clusters: Observer, host: str, value: str | None) -> None:
+async def _patch(clusters: Observer, transition: Transition, patch: Obj) -> bool:
     with user_errors(clusters.tenant.access, "change nodes", which="tenant"):
-        await clusters.tenant.merge_patch(Ref(NODE, None, host), {"metadata": {"annotations": {UNVERIFIED: value}}})
+        return await patch_node(clusters.tenant, transition.name, patch)
 
 
 def _messages(lines: list[Line], outcome: Outcome) -> list[str]:

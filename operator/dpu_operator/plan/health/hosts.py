@@ -10,7 +10,9 @@ from dpu_operator.model.fields import condition, dig, labels_of, name_of, parse_
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.shell import quoted
+from dpu_operator.plan.delivery.pool_state import quotable
 from dpu_operator.plan.nodes.host_label import (
+    FAILED_CHECKS,
     HOSTS_COMMAND,
     POOL_LABEL,
     PROGRESS,
@@ -75,6 +77,8 @@ class Hosts:
         if link.state is not LinkState.UP or node is None:
             why = link.message or (f"node {host} was not found in the tenant." if host else "no host is known.")
             return Fact(Subject.HOST, State.UNKNOWN, f"The state of the host is unknown: {why}", Reason.HOST_NOT_KNOWN)
+        if failure := failed_verification(node):
+            return failure
         if direction := self.transition(host):
             return self._in_transition(node, direction)
         if self._label not in labels_of(node):
@@ -114,6 +118,16 @@ class Hosts:
 
 _RIGHT_HOST = (Reason.TENANT_NODE_NOT_LABELLED, Reason.TENANT_NODE_NEEDED, Reason.TENANT_NODE_LABEL_VALUE)
 """Mapping problems that concern the host's label, and leave no doubt about which host it is."""
+
+
+def failed_verification(node: Obj) -> Fact | None:
+    """Return the fact for a host whose hand-over has stopped at its verification, or None."""
+    host, checks = name_of(node), text_at(node, "metadata", "annotations", FAILED_CHECKS)
+    if not checks or text_at(node, "metadata", "annotations", PROGRESS) != Progress.HANDING_OVER:
+        return None
+    message = f"Node {host} failed its verification ({quotable(checks)})."
+    remedy = f"Run `{HOSTS_COMMAND} --hand-over {quoted(host)}`, which repeats it and shows the cause."
+    return Fact(Subject.HOST, State.UNHEALTHY, message, Reason.VERIFICATION_FAILED, remedy)
 
 
 def ready_deadline(obj: Obj | None, grace_period: dt.timedelta) -> dt.datetime | None:

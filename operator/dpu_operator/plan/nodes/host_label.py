@@ -18,6 +18,8 @@ POOL_LABEL = "node-role.kubernetes.io/dpu-host"
 """On a host that `dpu-operator hosts` has handed over: its machine runs without an Open vSwitch of its own."""
 PROGRESS = "dpu.openshift.io/host-state"
 """Node annotation with a `Progress` value: the direction of the last `hosts` command, and whether it finished."""
+FAILED_CHECKS = "dpu.openshift.io/verification-failed"
+"""Node annotation during a hand-over: the checks that failed in the host's last verification."""
 _HOSTS_COMMAND_SINCE = (4, 20)
 """The first release that `dpu-operator hosts` supports."""
 HOSTS_COMMAND = "dpu-operator hosts -f FILE --kubeconfig ADMIN"

@@ -11,14 +11,14 @@ from dataclasses import replace
 from dpu_operator.commands.hosts.model import Obstacle
 from dpu_operator.commands.hosts.plan import cards, machine_config, pool_limit, steps, workloads
 from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, POOL
-from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, HostState, ServingDpu
-from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Wait, phase
-from dpu_operator.kinds import SRIOV_NODE_STATE
+from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, KEEP_CORDON, OWN_CHASSIS_ID, HostState, ServingDpu
+from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Verify, Wait, phase
+from dpu_operator.kinds import SRIOV_NODE_STATE, Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, text_at
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal, is_held
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
-from dpu_operator.plan.nodes.host_label import BGP_LABEL, Progress
+from dpu_operator.plan.nodes.host_label import BGP_LABEL, FAILED_CHECKS, PROGRESS, Progress
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR
 from dpu_operator.plan.reports import HOST_REMEDIES, host_state, report_on, waits_for_empty_host
 from dpu_operator.plan.tenant.node_identity import HOST_ADDRESS_SINCE
@@ -33,11 +33,12 @@ def is_complete(host: HostState) -> bool:
     return marked and host.progress in ("", Progress.HANDED_OVER)
 
 
-def phases(host: HostState, dpu: ServingDpu) -> list[Phase]:
+def phases(host: HostState, dpu: ServingDpu, *, verify: bool) -> list[Phase]:
     """Return all phases of the hand-over. For a host that is handed over, they only wait until it is served."""
     serving = phase(f"Wait until ovnkube is ready on {host.name} and on {dpu.name}", wait_until_served(host, dpu))
+    verification = [Phase("Verify it with real traffic", Verify() if host.is_unverified else None)] if verify else []
     if is_complete(host):
-        return [serving]
+        return [serving, *verification]
     # A host that uses its DPU already is not drained here, and may have workloads.
     configure = pending_change(dpu) and not (host.uses_dpu and host.has_left_own_network)
     return [
@@ -49,8 +50,16 @@ def phases(host: HostState, dpu: ServingDpu) -> list[Phase]:
         phase(f"Reboot it without Open vSwitch, in MachineConfigPool {POOL}", _reboot(host, dpu)),
         phase(f"Label it {'='.join(host.network_label)}, which leaves its network to {dpu.name}", _label(host, dpu)),
         serving,
+        *verification,
         Phase("Uncordon it, unless it was cordoned before", _finish(host)),
     ]
+
+
+def failure_record(host: HostState, checks: str) -> Obj:
+    """Return the patch that keeps a host cordoned after a failed verification, and reopens a finished hand-over."""
+    keep_cordon = "true" if host.cordoned_by_administrator else None
+    annotations = {FAILED_CHECKS: checks, PROGRESS: str(Progress.HANDING_OVER), KEEP_CORDON: keep_cordon}
+    return steps.node_patch(host, annotations=annotations, spec={"unschedulable": True})
 
 
 def _agent_state(dpu: ServingDpu) -> tuple[Reason, str]:

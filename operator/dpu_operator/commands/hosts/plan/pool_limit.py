@@ -13,6 +13,7 @@ from dpu_operator.commands.hosts.plan.workloads import list_names
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, labels_of, name_of, text_at
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.health.hosts import failed_verification
 from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, is_in_transition
 from dpu_operator.plan.pods import rollout
 
@@ -21,6 +22,8 @@ def unavailability(node: Obj) -> str:
     """Return why a node counts against maxUnavailable (MCO's pkg/controller/common/layered_node_state.go)."""
     if pool_state.trouble(node):
         return pool_state.machine_state(node)[2]
+    if failed_verification(node):
+        return "cordoned after a failed verification"
     if is_in_transition(node):
         progress = text_at(node, "metadata", "annotations", PROGRESS)
         return "being handed over" if progress == Progress.HANDING_OVER else "being taken back"

@@ -9,6 +9,7 @@ from dpu_operator.commands.hosts.plan.compose import HostsPlan
 from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu
 from dpu_operator.model.fields import is_ready
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.health.hosts import failed_verification
 from dpu_operator.plan.nodes.host_label import Progress
 
 
@@ -19,6 +20,7 @@ class Stage(enum.StrEnum):
     PREPARED = "Prepared"
     """It has its own network, and `--apply` has nothing left to do for it."""
     IN_PROGRESS = "InProgress"
+    VERIFICATION_FAILED = "VerificationFailed"
     SERVED = "Served"
     NOT_SERVED = "NotServed"
     """It is handed over, but it or its DPU is not ready."""
@@ -40,13 +42,16 @@ def evaluate(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Standi
     missing = next((each.message for each in preflight.preparation(host, dpu, plan)), "")
     if take_back.is_complete(host):
         return Standing(host.name, dpu_name, Stage.OWN_NETWORK if missing else Stage.PREPARED, missing)
+    if failure := failed_verification(host.node):
+        return Standing(host.name, dpu_name, Stage.VERIFICATION_FAILED, f"{failure.message} {failure.remedy}")
     if not hand_over.is_complete(host):
         return Standing(host.name, dpu_name, Stage.IN_PROGRESS, describe(host))
     if dpu is None:
         return Standing(host.name, "", Stage.NOT_SERVED, "No DPU of this OVNKubeConfig is mapped to it.")
     if wait := next(steps.wait_for_dpu_pod(dpu), None) or next(steps.wait_for_node(host), None):
         return Standing(host.name, dpu_name, Stage.NOT_SERVED, wait.message)
-    return Standing(host.name, dpu_name, Stage.SERVED, missing)
+    unverified = "It has not passed its verification. Run its hand-over again." if host.is_unverified else ""
+    return Standing(host.name, dpu_name, Stage.SERVED, f"{unverified} {missing}".strip())
 
 
 def describe(host: HostState) -> str:

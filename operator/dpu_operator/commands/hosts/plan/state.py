@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 
 from dpu_operator.commands.hosts.model import HostSide
-from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF, POOL
+from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF, POOL, UNVERIFIED
 from dpu_operator.commands.hosts.plan.tenant_objects import RESOURCE_KEY, management_functions, offload
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
@@ -62,6 +62,10 @@ class HostState:
     def progress(self) -> str:
         """A `Progress` value. It is empty if no command has changed the host, or only an earlier release has."""
         return text_at(self.annotations, PROGRESS)
+
+    @property
+    def is_unverified(self) -> bool:
+        return UNVERIFIED in self.annotations
 
     @property
     def cordoned(self) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.commands.hosts.plan import virtual_functions
-from dpu_operator.commands.hosts.plan.names import HOSTS_REF, NETWORK_REF
+from dpu_operator.commands.hosts.plan.names import HOSTS_REF, NETWORK_REF, UNVERIFIED
 from dpu_operator.commands.hosts.plan.ownership import without_claim
 from dpu_operator.commands.hosts.plan.state import (
     FULL_OVNKUBE,
@@ -23,7 +23,7 @@ from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at,
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR
-from dpu_operator.plan.nodes.host_label import PROGRESS, Progress
+from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, PROGRESS, Progress
 from dpu_operator.plan.pods import crashes, symptoms
 from dpu_operator.plan.tenant.topology import detect
 
@@ -52,7 +52,12 @@ class Wait:
         return f"Waiting for {self.subject}. {self.detail}".rstrip()
 
 
-Step = Action | Wait
+@dataclass(frozen=True, slots=True)
+class Verify:
+    """A test of the host with real traffic."""
+
+
+Step = Action | Wait | Verify
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +105,8 @@ def finish(host: HostState, progress: Progress, *, keep_taint: bool, annotations
     """Return the last step, which records the result and restores the cordon as it was before the transition."""
     keep_cordon = KEEP_CORDON in host.annotations
     spec = {"unschedulable": keep_cordon or None, "taints": [*_other_taints(host), *([TAINT] if keep_taint else [])]}
-    record = {PROGRESS: str(progress), KEEP_CORDON: None, EMPTIED_FOR: None} | (annotations or {})
+    cleared = dict.fromkeys((KEEP_CORDON, EMPTIED_FOR, UNVERIFIED, FAILED_CHECKS))
+    record = {PROGRESS: str(progress)} | cleared | (annotations or {})
     message = f"Leave {host.name} cordoned, as it was before." if keep_cordon else f"Uncordon {host.name}."
     if not keep_taint:
         message += " Remove its taint."

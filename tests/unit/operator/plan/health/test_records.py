@@ -15,7 +15,7 @@ from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.health import findings
 from dpu_operator.plan.health.hosts import WITHOUT_DPU_LIMIT
-from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, POOL_LABEL, PROGRESS
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, FAILED_CHECKS, POOL_LABEL, PROGRESS
 from dpu_shared import node_report
 from tests import libyaml as yaml
 from tests.unit.operator.plan.health import faults
@@ -384,3 +384,14 @@ def test_ready_pod_on_a_switched_off_dpu_does_not_serve(down, available, minutes
     assert (found["Available"].status, found["Degraded"].status) == (available, degraded)
     assert plan.counts.serving == 3 - down
     assert faults.record(seen).fact(Subject.OVNKUBE).reason == "DpuAway"
+
+
+@pytest.mark.parametrize(("progress", "reason"), [("HandingOver", "VerificationFailed"), ("TakingBack", "")])
+def test_failed_verification_degrades_at_once(progress, reason):
+    seen = world()
+    patch_host(seen, note(PROGRESS, progress))
+    patch_host(seen, note(FAILED_CHECKS, "NodePort"))
+    tenant = observed(seen)
+    lines = "\n".join(text(tenant, tenant.records[0]))
+    assert (f"First cause: Node {HOST} failed its verification (NodePort)." in lines) == bool(reason)
+    assert degraded(seen) == reason

@@ -241,7 +241,7 @@ def test_json_has_the_result_of_each_host(world, command):
 def test_dry_run_shows_each_host(world, command):
     assert command(*ALL, "--dry-run", code=0).out.count("Checks:\n") == 4
     report = json.loads(command(*ALL, "--dry-run", "-o", "json", code=0).out)
-    assert report["hosts"][0] == json.loads(command.hand_over("--dry-run", "-o", "json").out)
+    assert report["hosts"][0] == json.loads(command.hand_over("--verify", "--dry-run", "-o", "json").out)
     assert [each["host"] for each in report["hosts"]] == world.hosts
     assert world.tenant.writes == []
 

@@ -7,6 +7,7 @@ import pytest
 from dpu_operator.commands.common.infra_cluster import ClusterUnreachableError
 from dpu_operator.commands.hosts.verify.diagnosis import Line, Outcome
 from dpu_operator.commands.hosts.verify.plan import Check
+from dpu_shared.errors import UserError
 from tests.unit.operator.commands.hosts.transition.world import HOST
 
 ALL = ("--hand-over", "--all")
@@ -34,7 +35,7 @@ def test_failed_host_stops_the_others_until_it_passes(world, command):
     for _ in range(2):
         outcome = command(*ALL, "--max-unavailable=3", code=3)
         assert f"{HOST}: Check NodePort: Timed out." in outcome.err
-        assert world.states() == ["HandedOver", None, None]
+        assert world.states() == ["HandingOver", None, None]
     command.traffic = lambda host: []
     command(*ALL, code=0)
     assert command.verified == [HOST, HOST, *world.hosts]
@@ -57,7 +58,7 @@ def test_interrupted_verification_cleans_up_and_is_repeated(world, command):
 
     command.traffic = hang
     command(*ALL, code=130)
-    assert (cleaned_up, world.states()) == ([HOST], ["HandedOver", None, None])
+    assert (cleaned_up, world.states()) == ([HOST], ["HandingOver", None, None])
     command.traffic = lambda host: []
     command(*ALL, code=0)
     assert command.verified == [HOST, *world.hosts]
@@ -84,3 +85,52 @@ def test_no_interruption_skips_a_verification(world, command, writes):
 def test_command_to_continue_keeps_the_option(world, command):
     command.interrupt_after(1)
     assert " --hand-over --all --no-verify\n" in command(*ALL, "--no-verify", code=130).err
+
+
+def test_host_is_cordoned_during_its_verification(world, command):
+    command.traffic = lambda host: [] if world.cordoned() else DEAD_NODE_PORT
+    command.hand_over("--verify")
+    world.assert_served()
+
+
+@pytest.mark.parametrize("remedy", ["repair", "accept", "take back"])
+def test_failed_host_stays_cordoned_and_is_listed(world, command, remedy):
+    command.traffic = lambda host: DEAD_NODE_PORT
+    command.hand_over("--verify", code=3)
+    command.hand_over(code=3)
+    assert world.cordoned()
+    assert f"VerificationFailed  Node {HOST} failed its verification (NodePort)." in command("--list").out
+    if remedy == "repair":
+        command.traffic = lambda host: []
+        command.hand_over()
+    elif remedy == "accept":
+        command.hand_over("--no-verify")
+    else:
+        command.take_back()
+    assert not world.cordoned()
+    assert not [name for name in world.annotations() if "verifi" in name]
+
+
+def test_verification_that_cannot_run_fails_the_host(world, command):
+    def rejected(host):
+        raise UserError("The tenant rejected the namespace.", "Use another account.")
+
+    command.traffic = rejected
+    command.hand_over("--verify", code=1)
+    assert world.cordoned()
+    assert "VerificationFailed" in command("--list").out
+
+
+@pytest.mark.parametrize("cordoned", [False, True])
+def test_host_that_0_2_0_left_unverified_is_cordoned_if_it_fails(world, command, cordoned):
+    command.hand_over()
+    world.spec(HOST, unschedulable=cordoned)
+    world.annotate(HOST, {"dpu.openshift.io/unverified": ""})
+    assert "has not passed its verification" in command("--list").out
+    command.traffic = lambda host: DEAD_NODE_PORT
+    command.hand_over(code=3)
+    assert world.cordoned()
+    command.traffic = lambda host: []
+    command.hand_over()
+    world.assert_served(cordoned=cordoned)
+    assert world.reboots == ["dpu-host"]
