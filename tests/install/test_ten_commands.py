@@ -1,6 +1,7 @@
 """Follow docs/ten-commands.md from two empty clusters to a pod on every host, in the lab of `test_docs.py`."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
@@ -9,15 +10,37 @@ from tests.cluster.test_hosts import apply_change_when_permitted
 from tests.cluster.test_maintenance import SHOP
 from tests.install.test_docs import pods_on, reader, stage
 from tests.unit.docpages import blocks, page
+from tools.lab.cluster.client import Client
+from tools.lab.cluster.informer import Informer
 from tools.lab.hosts.workers import mac_of
 from tools.lab.lab import DPUS
 from tools.lab.tenant.credentials import HOSTS
 
 __all__ = ["reader", "stage"]
 
+DEPLOYMENT, MINIMUM = "apps/v1/Deployment", 5
+
+
+@contextmanager
+def available_replicas(stage):
+    """Record each number of available replicas that the Deployment reports during the block."""
+    counts, watcher = [], Client(stage.lab.tenant.access("watcher", ("system:masters",), direct=True))
+
+    def record():
+        counts.extend(each["status"].get("availableReplicas", 0) for each in informer.items().values())
+
+    informer = Informer(watcher, DEPLOYMENT, record, namespace=SHOP)
+    informer.start()
+    try:
+        yield counts
+    finally:
+        informer.stop()
+        watcher.close()
+        informer.join()
+
 
 def test_ten_commands_put_a_pod_on_every_host(stage, reader):
-    texts = install, admit, hand_over, move = [text for _, text in blocks(page("ten-commands.md"))]
+    texts = install, admit, prepare, hand_over = [text for _, text in blocks(page("ten-commands.md"))]
     commands = "".join(texts).replace("\\\n", "").splitlines()
     assert len(commands) <= 10
     assert not any(host in command for host in HOSTS for command in commands)
@@ -27,6 +50,12 @@ def test_ten_commands_put_a_pod_on_every_host(stage, reader):
     (shell.folder / "pool.yaml").write_text(reader.skip_block("kind: MachineConfigPool", "the page applies the file"))
     create = f"create deployment web -n {SHOP} --replicas=21 --image=registry.example.com/web"  # 7 functions per host
     shell.run(f"kubectl --kubeconfig tenant-admin.kubeconfig {create}")
+    in_shop = f"kubectl --kubeconfig tenant-admin.kubeconfig -n {SHOP}"
+    shell.run(f"{in_shop} create poddisruptionbudget web --selector=app=web --min-available={MINIMUM}")
+    # Like a workload that needs the hosts' GPUs, it has no other place.
+    shell.run(f"{in_shop} label node {' '.join(HOSTS)} gpu=yes")
+    tenant.patch(DEPLOYMENT, "web", {"spec": {"template": {"spec": {"nodeSelector": {"gpu": "yes"}}}}}, SHOP)
+    shell.run(f"{in_shop} rollout status deployment web --timeout=3m")
 
     shell.run(install)
     stage.wait_condition("MachineConfigApplied", "True")
@@ -35,7 +64,11 @@ def test_ten_commands_put_a_pod_on_every_host(stage, reader):
         report(stage, dpu, State.REBOOT_REQUIRED, waits_for=Disruption.LINK_FLAP, host_pf_macs=macs[dpu])
     shell.run(admit.replace("24h", "2m"))
 
-    with ThreadPoolExecutor(len(DPUS)) as agents:
+    with available_replicas(stage) as counts, ThreadPoolExecutor(len(DPUS)) as agents:
+        apply, patch = prepare.splitlines()
+        shell.run(apply)
+        assert f"--allow-stranded {SHOP}/deployment/web" in shell.run(f"{hand_over.rstrip()} --dry-run", ends=3)
+        shell.run(patch)
         changes = [
             agents.submit(apply_change_when_permitted, stage, dpu, host, host_pf_macs=macs[dpu])
             for dpu, host in zip(DPUS, HOSTS, strict=True)
@@ -48,5 +81,6 @@ def test_ten_commands_put_a_pod_on_every_host(stage, reader):
         each.result()
     stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready")
 
-    shell.run(move)
+    assert min(counts) >= MINIMUM
+    shell.run(f"{in_shop} rollout status deployment web --timeout=3m")
     stage.wait(lambda: all(pods_on(stage, host) for host in HOSTS), "a pod on every host")

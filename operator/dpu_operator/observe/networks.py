@@ -47,9 +47,12 @@ def ovn_networks(attachments: Iterable[Obj]) -> tuple[OvnNetwork, ...]:
     )
 
 
+def has_multicast(namespace: Obj) -> bool:
+    return text_at(namespace, "metadata", "annotations", MULTICAST_ANNOTATION) == "true"
+
+
 def _namespace(obj: Obj) -> Obj:
-    enabled = text_at(obj, "metadata", "annotations", MULTICAST_ANNOTATION) == "true"
-    return {"metadata": {"name": name_of(obj)}, "multicast": enabled}
+    return {"metadata": {"name": name_of(obj)}, "multicast": has_multicast(obj)}
 
 
 async def with_networks(cluster: Cluster, tenant: TenantCluster) -> TenantCluster:

@@ -20,6 +20,7 @@ def render_device_plugin(api: Client) -> bool:
     gates = (api.find(CONFIG, "default", SRIOV) or {}).get("spec", {}).get("featureGates") or {}
     gated = bool(gates.get("blockDevicePluginUntilConfigured", True))
     spec: Object = {"hostNetwork": True, "containers": [{"name": PLUGIN, "image": PLUGIN}]}
+    spec["tolerations"] = [{"operator": "Exists"}]
     if gated:
         spec["initContainers"] = [{"name": _INIT_CONTAINER, "image": PLUGIN}]
     labels = {"app": PLUGIN}

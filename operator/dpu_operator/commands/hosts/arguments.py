@@ -92,6 +92,11 @@ def add(commands: Commands) -> None:
         "and for one whose verification has failed or was interrupted",
     )  # fmt: skip
     command.add_argument(
+        "--allow-stranded", metavar="WORKLOAD", nargs="+", type=_stranded, action="extend", default=[],
+        help="go on although these workloads, such as shop/statefulset/db, are left Pending or without a\n"
+        "network; `all` accepts that for every workload",
+    )  # fmt: skip
+    command.add_argument(
         "--dry-run", action="store_true",
         help="change nothing: show the checks and steps of --hand-over or --take-back, or the changes of\n"
         "--apply or --remove",
@@ -127,6 +132,13 @@ def _workload(text: str) -> object:
         ) from None
 
 
+def _stranded(text: str) -> str:
+    parts = text.split("/")
+    if text != "all" and not (len(parts) == 3 and all(parts)):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid workload: use <namespace>/<kind>/<name>, or all")
+    return text.lower()
+
+
 def _run(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
     from dpu_operator.commands.hosts import host_list, hosts, move_hosts, remove, workload_patch  # noqa: PLC0415
 
@@ -150,6 +162,8 @@ def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[
         yield "--workload only prints a command: do not combine it with another action, such as --apply"
     if arguments.verify is not None and arguments.hand_over is None:
         yield "--verify and --no-verify are for --hand-over"
+    if arguments.allow_stranded and not moves_hosts:
+        yield "--allow-stranded is for --hand-over and --take-back"
     if arguments.undo and not arguments.workload:
         yield "--undo is for --workload"
     if moves_hosts and selects == bool(arguments.hand_over or arguments.take_back):

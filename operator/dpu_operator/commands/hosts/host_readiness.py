@@ -3,12 +3,13 @@
 import dataclasses
 
 from dpu_operator.commands.common import snapshot
-from dpu_operator.commands.hosts.model import Readiness
+from dpu_operator.commands.hosts.model import Inventory, Readiness
 from dpu_operator.commands.hosts.plan.state import HostState
-from dpu_operator.kinds import NETWORK_CONFIG_POLICY, NETWORK_STATE, NODE, SECRET
+from dpu_operator.kinds import NAMESPACE, NETWORK_ATTACHMENT, NETWORK_STATE, NODE, SECRET
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, Visibility
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import credentials, networks, once
 from dpu_operator.observe.watches import dpu_permissions
@@ -18,7 +19,7 @@ from dpu_operator.plan.tenant.topology import detect
 
 
 async def observe(
-    infra_api: Cluster, tenant_api: Cluster, infra: InfraCluster, host: HostState
+    infra_api: Cluster, tenant_api: Cluster, infra: InfraCluster, host: HostState, inventory: Inventory
 ) -> tuple[InfraCluster, Readiness]:
     """Return `infra` with the permissions of the DPUs' kubeconfig for this host, and the other facts."""
     identity = node_identity.find(host.side.tenant, detect(host.side.tenant))
@@ -28,13 +29,18 @@ async def observe(
     infra, access_error = await _with_permissions(infra_api, infra, needed)
     lease = await once.seen(infra_api, PLACE)
     hidden = lease.visibility is Visibility.FORBIDDEN
+    network_state = await once.seen(tenant_api, Ref(NETWORK_STATE, None, host.name))
     return infra, Readiness(
         operator_running=None if hidden else snapshot.holder(lease.object, infra.now) is not None,
         access_error=access_error,
         webhook_denial=await _webhook_denial(tenant_api, host.name) if identity.note else None,
-        network_state=(await once.seen(tenant_api, Ref(NETWORK_STATE, None, host.name))).object,
-        network_policies=(await once.listed(tenant_api, Ref(NETWORK_CONFIG_POLICY, None, ""))).objects,
-        tenant=await networks.with_networks(tenant_api, host.side.tenant),
+        network_state=network_state.object,
+        network_state_forbidden=network_state.visibility is Visibility.FORBIDDEN,
+        tenant=dataclasses.replace(
+            host.side.tenant,
+            networks=networks.ovn_networks(inventory.all(NETWORK_ATTACHMENT)),
+            multicast_namespaces=tuple(map(name_of, filter(networks.has_multicast, inventory.all(NAMESPACE)))),
+        ),
     )
 
 

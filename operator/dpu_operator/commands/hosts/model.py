@@ -1,6 +1,6 @@
 """The data that `dpu-operator hosts` observes in a tenant, and the obstacles that it reports."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from dpu_operator.kinds import Kind, Obj
@@ -47,10 +47,26 @@ class Readiness:
     """The identity webhook's objection to a host's address annotation; empty if it has none, None if not tried."""
     network_state: Obj | None = None
     """The host's NodeNetworkState, if the tenant has the NMState operator."""
-    network_policies: tuple[Obj, ...] = ()
-    """Every NodeNetworkConfigurationPolicy."""
+    network_state_forbidden: bool = False
     tenant: TenantCluster | None = None
     """The tenant, including its additional networks and multicast namespaces."""
+
+
+@dataclass(frozen=True, slots=True)
+class Inventory:
+    """The tenant's workloads and the other collections that only the checks need, reduced to the relevant fields."""
+
+    objects: Mapping[Kind, Mapping[str, Obj]]
+    """By `namespace/name`."""
+    unread: Mapping[Kind, str]
+    """The error and its remedy for each kind that could not be listed."""
+
+    def all(self, kind: Kind) -> Iterable[Obj]:
+        return self.objects.get(kind, {}).values()
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Obj:
+        """Return an object, or an empty dict if there is none."""
+        return self.objects.get(kind, {}).get(f"{namespace}/{name}", {})
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,7 @@ from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts import observer, progress
 from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.output import Output
+from dpu_operator.commands.hosts.plan.checks.placement import Placement
 from dpu_operator.commands.hosts.rollout import Rollout
 from dpu_operator.commands.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
 from dpu_operator.kube.concurrency import map_concurrently
@@ -35,7 +36,9 @@ def main(arguments: argparse.Namespace) -> int:
     verify = True if output.several and arguments.verify is None else arguments.verify
     transitions = asyncio.run(_check(connect, arguments, verify=verify))
     max_unavailable = arguments.max_unavailable or 1
-    rollout = Rollout(transitions, max_unavailable=max_unavailable, timeout=arguments.timeout)
+    rollout = Rollout(
+        transitions, max_unavailable=max_unavailable, timeout=arguments.timeout, accepted=arguments.allow_stranded
+    )
     if arguments.dry_run:
         output.dry_run(transitions)
         return REJECTED if rollout.first_failure else 0
@@ -64,11 +67,13 @@ async def _check(connect: _Connect, arguments: argparse.Namespace, *, verify: bo
         names = names or await _select(clusters, arguments.selector)
         seen = await clusters.observe(names)
         transitions = [Transition(name, seen, verify=verify) for name in names]
-        await map_concurrently(lambda each: each.check(clusters, seen), transitions)
+        moving = [each.name for each in transitions if each.changes_host]
+        placement = Placement(seen, moving, await clusters.inventory.read(partial=True), arguments.allow_stranded)
+        await map_concurrently(lambda each: each.check(clusters, seen, placement), transitions)
     for each in transitions:
-        if not (each.failure or each.phases):
+        if not (each.failure or each.phases or each.host.evicted):
             each.finish(seen)
-    # A host that is handed over but not served goes first: whatever is wrong with it may happen to the others too.
+    # A host that has moved but is not finished goes first: whatever is wrong with it may happen to the others too.
     return sorted(transitions, key=lambda each: each.changes_host)
 
 

@@ -14,7 +14,8 @@ from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts import host_readiness
 from dpu_operator.commands.hosts.hosts import MANAGER
-from dpu_operator.commands.hosts.model import Readiness
+from dpu_operator.commands.hosts.inventory import InventoryReader
+from dpu_operator.commands.hosts.model import Inventory, Readiness
 from dpu_operator.commands.hosts.observe import CARDS, NODES, POOLS, read_tenant, settings
 from dpu_operator.commands.hosts.plan.names import POOL_REF
 from dpu_operator.commands.hosts.plan.observation import Observation
@@ -46,6 +47,7 @@ class Observer:
 
     def __init__(self, config: Obj, tenant: Cluster, infra: Cluster | None) -> None:
         self.tenant = tenant
+        self.inventory = InventoryReader(tenant)
         self._infra = infra
         self._config = config
         self._tenant_lists = {ref: WatchedList(tenant, ref) for ref in (NODES, CARDS)}
@@ -64,6 +66,7 @@ class Observer:
             await cluster.close()
         for each in (*self._tenant_lists.values(), *self._infra_lists.values()):
             await each.aclose()
+        await self.inventory.aclose()
 
     def watch_settings(self) -> None:
         """Watch the tenant's settings from now on. That pays off only if many observations follow."""
@@ -93,12 +96,12 @@ class Observer:
             snapshot.reject_infra(side.tenant, infra)
         return Observation(side, nodes, dict(zip(present, pods, strict=True)), dict(self._rendered), infra)
 
-    async def readiness(self, host: HostState, dpu: ServingDpu) -> tuple[ServingDpu, Readiness]:
+    async def readiness(self, host: HostState, dpu: ServingDpu, inventory: Inventory) -> tuple[ServingDpu, Readiness]:
         """Read what the checks before a hand-over need in addition, including the permissions of the DPU."""
         if self._infra is None:
             raise TypeError("a hand-over needs the infra cluster")
         with user_errors(self._infra.access, "read secrets and leases"):
-            infra, readiness = await host_readiness.observe(self._infra, self.tenant, dpu.infra, host)
+            infra, readiness = await host_readiness.observe(self._infra, self.tenant, dpu.infra, host, inventory)
         return dataclasses.replace(dpu, infra=infra), readiness
 
     async def verify(self, seen: Observation, host: str) -> list[Line]:

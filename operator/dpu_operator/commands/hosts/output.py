@@ -1,6 +1,7 @@
 """What `dpu-operator hosts --hand-over` and `--take-back` print before and after they run."""
 
 import argparse
+import math
 import shlex
 from collections.abc import Sequence
 
@@ -95,6 +96,9 @@ class Output:
             words.append(shlex.quote(f"--selector={arguments.selector}"))
         if arguments.max_unavailable:
             words.append(f"--max-unavailable={arguments.max_unavailable}")
+        if arguments.timeout:
+            words.append(f"--timeout={math.ceil(arguments.timeout)}s")
+        words += [shlex.quote(f"--allow-stranded={each}") for each in arguments.allow_stranded]
         if arguments.verify is not None:
             words.append("--verify" if arguments.verify else "--no-verify")
         return words
@@ -111,7 +115,7 @@ def _grouped(transitions: Sequence[Transition], result: Result) -> list[str]:
     """Return the messages of the checks with this result. Those that differ only in the host's name appear once."""
     groups: dict[tuple[str, ...], list[tuple[str, str]]] = {}
     for each in transitions:
-        for message in each.messages(result):
+        for message in dict.fromkeys(each.messages(result)):
             groups.setdefault(tuple(message.split(each.name)), []).append((each.name, message))
     if len(transitions) == 1:
         return [message for group in groups.values() for _, message in group]

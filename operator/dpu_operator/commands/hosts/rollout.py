@@ -7,10 +7,11 @@ MachineConfigPool. After a failure no further host starts, but those under way f
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from dpu_operator.commands.common.infra_cluster import ClusterUnreachableError
 from dpu_operator.commands.hosts.observer import Observer
+from dpu_operator.commands.hosts.plan.checks.placement import Placement
 from dpu_operator.commands.hosts.plan.checks.result import Result
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.steps import Wait
@@ -31,14 +32,23 @@ class Rollout:
         transitions: in the order in which they start.
         max_unavailable: how many may be in progress at once, after the first has finished.
         timeout: seconds for each host, from when it starts or no longer waits for other hosts of this command.
+        accepted: the workloads that may be left without a node.
 
     """
 
-    def __init__(self, transitions: Sequence[Transition], *, max_unavailable: int, timeout: float | None) -> None:
+    def __init__(
+        self,
+        transitions: Sequence[Transition],
+        *,
+        max_unavailable: int,
+        timeout: float | None,
+        accepted: Collection[str],
+    ) -> None:
         self._verifications = Verifications()
         self.transitions = transitions
         self.first_failure = next((each.failure for each in transitions if each.failure), None)
         self._max_unavailable = max_unavailable
+        self._accepted = accepted
         self._limit = 1
         self._timeout = timeout
         self._deadlines: dict[str, float] = {}
@@ -121,11 +131,8 @@ class Rollout:
                 return  # the start has changed the Node, so the first step needs a new observation
             if transition.status is Status.IN_PROGRESS:
                 await transition.advance(clusters.tenant)
-            if transition.status is Status.IN_PROGRESS and transition.awaits_verification:
-                await self._verifications.poll(transition, clusters, seen)
-            elif transition.status is Status.IN_PROGRESS and not transition.phases:
-                transition.finish(seen)
-                self._limit = self._max_unavailable
+            if transition.status is Status.IN_PROGRESS:
+                await self._complete(transition, clusters, seen)
         except ClusterUnreachableError as error:
             transition.lines = _waiting_for_server(error)
         except UserError as error:
@@ -134,7 +141,8 @@ class Rollout:
 
     async def _start(self, transition: Transition, clusters: Observer, seen: Observation) -> bool:
         """Start a host if its checks pass, and return whether they did."""
-        await transition.check(clusters, seen)
+        placement = Placement(seen, [transition.name], await clusters.inventory.read(partial=False), self._accepted)
+        await transition.check(clusters, seen, placement)
         if transition.failure:
             return False
         transition.lines = transition.messages(Result.PENDING)
@@ -144,6 +152,17 @@ class Rollout:
             await self._verifications.require(transition, clusters)
         transition.status = Status.IN_PROGRESS
         return True
+
+    async def _complete(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
+        """Let a host keep its slot until it is verified, and until the workloads that it evicted run again."""
+        others = any(each.is_under_way for each in self.in_flight())
+        if transition.awaits_verification:
+            await self._verifications.poll(transition, clusters, seen)
+        elif not transition.phases and await transition.poll_replacements(
+            clusters, self._accepted, others_return=others
+        ):
+            transition.finish(seen)
+            self._limit = self._max_unavailable
 
     def _timed(self) -> list[Transition]:
         return self.in_flight() or self._next()

@@ -6,7 +6,7 @@ Node, so it can be interrupted at any point and resumes when it is run again.
 
 import enum
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.apply.eviction import EvictionState, evict
@@ -15,9 +15,11 @@ from dpu_operator.commands.hosts.model import Readiness
 from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.plan import hand_over, steps, take_back
 from dpu_operator.commands.hosts.plan.checks import preflight
+from dpu_operator.commands.hosts.plan.checks.placement import Placement, is_accepted
 from dpu_operator.commands.hosts.plan.checks.result import Check, Result
 from dpu_operator.commands.hosts.plan.observation import Observation
-from dpu_operator.commands.hosts.plan.state import HostState
+from dpu_operator.commands.hosts.plan.placement import replacements
+from dpu_operator.commands.hosts.plan.state import EVICTED, HostState
 from dpu_operator.commands.hosts.plan.steps import Action, Phase, Verify, Wait, pod_name, remaining
 from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster
@@ -28,6 +30,8 @@ from dpu_shared.errors import UserError
 
 ERROR, REJECTED, TIMED_OUT, INTERRUPTED = 1, 3, 4, 130
 """Exit codes."""
+REPLACEMENT_TIMEOUT = 120.0
+"""Seconds for which evicted workloads may stay Pending after their host is back."""
 _SHOWN = 10
 """Maximum number of node names in one message."""
 
@@ -77,6 +81,7 @@ class Transition:
         self.checks: list[Check] = []
         self.warnings: list[str] = []
         """Shown with its result."""
+        self._replacement_deadline: float | None = None
         self._retry_at = 0.0
         """The monotonic time before which no eviction is repeated, because of a Retry-After."""
         self._own_progress = (
@@ -122,17 +127,17 @@ class Transition:
             wait = Wait(f"a DPU to be mapped to {self.name}", f"See NodesMapped of OVNKubeConfig {seen.infra.owner}.")
             self.phases = [Phase(f"Map a DPU to {self.name}", wait)]
 
-    async def check(self, clusters: Observer, seen: Observation) -> None:
+    async def check(self, clusters: Observer, seen: Observation, placement: Placement) -> None:
         """Run the checks, and fail if one does. A host that needs no change is not checked."""
         dpu, readiness = seen.dpus.get(self.name), Readiness()
         if seen.infra is None:
-            self.checks = preflight.before_take_back(self.host)
+            self.checks = preflight.before_take_back(self.host, placement)
         elif dpu and hand_over.is_complete(self.host):
             self.checks = []
         else:
             if dpu:
-                dpu, readiness = await clusters.readiness(self.host, dpu)
-            self.checks = preflight.before_hand_over(self.host, dpu, seen.plan, readiness)
+                dpu, readiness = await clusters.readiness(self.host, dpu, placement.inventory)
+            self.checks = preflight.before_hand_over(self.host, dpu, seen.plan, readiness, placement)
         if failures := self.messages(Result.FAILED):
             self.fail(Failure(REJECTED, failures, by_check=True))
 
@@ -149,6 +154,35 @@ class Transition:
         elif isinstance(step, Action):
             with user_errors(api.access, "change nodes and evict pods", which="tenant"):
                 await self._execute(api, step)
+
+    async def poll_replacements(self, clusters: Observer, accepted: Collection[str], *, others_return: bool) -> bool:
+        """Return whether the evicted workloads have started again. Fail if one takes too long.
+
+        Args:
+            clusters: the tenant.
+            accepted: the workloads that may stay Pending.
+            others_return: whether other hosts are under way. The time counts only once they offer their room again.
+
+        """
+        if not self.host.evicted:
+            return True
+        found = replacements.pending(self.host, await clusters.inventory.read(partial=False))
+        pending = {name: pod for name, pod in sorted(found.items()) if not is_accepted(name, accepted)}
+        if not pending:
+            with user_errors(clusters.tenant.access, "change nodes", which="tenant"):
+                return await patch_node(
+                    clusters.tenant, self.name, steps.node_patch(self.host, annotations={EVICTED: None})
+                )
+        details = {name: f"Pod {pod_name(pod)} is Pending. {steps.pod_status(pod)}" for name, pod in pending.items()}
+        self.lines = [Wait(f"{name} to run again", detail).message for name, detail in details.items()]
+        if others_return:
+            return False
+        self._replacement_deadline = self._replacement_deadline or time.monotonic() + REPLACEMENT_TIMEOUT
+        if time.monotonic() >= self._replacement_deadline:
+            lines = [f"{name} was evicted and does not run again. {detail}" for name, detail in details.items()]
+            advice = f"Fix the cause and run this again, or add --allow-stranded {' '.join(map(quoted, pending))}."
+            self.fail(Failure(REJECTED, (*lines, advice)))
+        return False
 
     def finish(self, seen: Observation) -> None:
         dpu = seen.dpus.get(self.name)

@@ -9,13 +9,13 @@ from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.listwatch import SILENCE, WATCH_SECONDS
 from dpu_operator.kube.stream import Stream
 from dpu_operator.model.clusters import Visibility
-from dpu_operator.model.fields import name_of
+from dpu_operator.model.fields import full_name
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing
 
 
 class WatchedList:
-    """The objects of one kind, in one namespace or in none, or only the named one. It must be closed.
+    """The objects of one kind, in one namespace or in all, or only the named one. It must be closed.
 
     The operator's `ListWatch` retries in the background and keeps old objects meanwhile. A command has to report an
     outage instead, so here a watch that ends for any reason makes the next `read` list again, and raise the error.
@@ -44,7 +44,7 @@ class WatchedList:
                 if error.status not in {403, 404}:
                     raise
                 return Listing((), Visibility.FORBIDDEN if error.status == 403 else Visibility.UNSERVED)
-            self._objects = {name_of(obj): obj for obj in objects}
+            self._objects = {full_name(obj): obj for obj in objects}
             await self._start_watch(version)
         return Listing(tuple(self._objects.values()), Visibility.PRESENT)
 
@@ -73,6 +73,6 @@ class WatchedList:
                 async for event, obj in stream:
                     silence.reschedule(asyncio.get_running_loop().time() + SILENCE)
                     if event == "DELETED":
-                        self._objects.pop(name_of(obj), None)
+                        self._objects.pop(full_name(obj), None)
                     elif event != "BOOKMARK":
-                        self._objects[name_of(obj)] = self._keep(obj)
+                        self._objects[full_name(obj)] = self._keep(obj)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from dpu_operator.kinds import MACHINE_CONFIG_POOL, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.selectors import matches
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.ignition import ROLE_LABEL
 from dpu_operator.plan.node_index import Nodes, indexed
@@ -58,24 +59,7 @@ def selects(selector: Obj | None, labels: Mapping[str, str]) -> bool:
 
     As in the machine-config-operator, and unlike elsewhere in Kubernetes, an empty selector matches nothing.
     """
-    wanted, further = (selector or {}).get("matchLabels") or {}, (selector or {}).get("matchExpressions") or []
-    if not (wanted or further) or not wanted.items() <= labels.items():
-        return False
-    return all(_expression(expression, labels) for expression in further)
-
-
-def _expression(expression: Obj, labels: Mapping[str, str]) -> bool:
-    key, values = expression.get("key", ""), expression.get("values") or []
-    match expression.get("operator"):
-        case "In":
-            return key in labels and labels[key] in values
-        case "NotIn":
-            return key not in labels or labels[key] not in values
-        case "Exists":
-            return key in labels
-        case "DoesNotExist":
-            return key not in labels
-    return False
+    return selects_something(selector) and matches(selector, labels)
 
 
 def members(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[Obj, ...]:

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, parse_time, text_at
+from dpu_operator.model.selectors import is_tolerated
 
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 """Marks the mirror of a static pod, which cannot be evicted through the API server."""
@@ -58,12 +59,7 @@ def _came_later(pod: Obj, host: Obj, since: dt.datetime | None) -> bool:
 
 def tolerates(pod: Obj, key: str) -> bool:
     """Return whether a pod tolerates a NoSchedule taint that has this key and no value."""
-    return any(
-        (each.get("key") == key or (not each.get("key") and each.get("operator") == "Exists"))
-        and each.get("effect") in (None, "", "NoSchedule")
-        for each in list_at(pod, "spec", "tolerations")
-        if isinstance(each, dict)
-    )
+    return is_tolerated({"key": key, "effect": "NoSchedule"}, pod)
 
 
 def is_terminating(pod: Obj) -> bool:

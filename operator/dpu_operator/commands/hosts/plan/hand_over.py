@@ -120,7 +120,8 @@ def _begin(host: HostState) -> Iterator[Step]:
         )
     # Only a working ovnkube proves that the ID on the Node belongs to the host's own Open vSwitch.
     own_id = host.annotations.get(CHASSIS_ID) if is_ready(host.pod_of(FULL_OVNKUBE) or {}) else None
-    yield from steps.begin(host, Progress.HANDING_OVER, {OWN_CHASSIS_ID: own_id} if own_id else None)
+    record = workloads.eviction_record(host) | ({OWN_CHASSIS_ID: own_id} if own_id else {})
+    yield from steps.begin(host, Progress.HANDING_OVER, record)
 
 
 def _configure(host: HostState, dpu: ServingDpu) -> Iterator[Step]:

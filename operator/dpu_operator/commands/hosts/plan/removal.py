@@ -20,6 +20,7 @@ from dpu_operator.commands.hosts.plan.names import (
 )
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.ownership import is_ours
+from dpu_operator.commands.hosts.plan.state import EVICTED
 from dpu_operator.commands.hosts.plan.workloads import list_names
 from dpu_operator.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.fields import text_at
@@ -66,7 +67,7 @@ def removals(seen: Observation) -> list[Removal]:
         MACHINE_CONFIG_REF,
     )
     ours = [ref for ref in refs if ref in live and is_ours(live[ref])]
-    unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": {PROGRESS: None, UNVERIFIED: None}}}
+    unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": dict.fromkeys((PROGRESS, UNVERIFIED, EVICTED))}}
     found = [Removal(ref, uid=text_at(live[ref], "metadata", "uid")) for ref in ours]
     if text_at(live.get(DEFAULT_NETWORK_REF), "metadata", "annotations", RESOURCE_ANNOTATION) == PREFIX + PODS:
         patch = {"metadata": {"annotations": {RESOURCE_ANNOTATION: None}}}

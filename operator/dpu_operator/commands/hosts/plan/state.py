@@ -22,6 +22,8 @@ OWN_CHASSIS_ID = "dpu.openshift.io/own-chassis-id"
 """Node annotation: the chassis ID of the host's own Open vSwitch, recorded at the start of a hand-over."""
 REMOVED_CHASSIS_ID = "dpu.openshift.io/removed-chassis-id"
 """Node annotation during a take-back: the chassis ID that the take-back removed from the Node."""
+EVICTED = "dpu.openshift.io/evicted"
+"""Node annotation: the controllers of the pods that a transition evicts, until their replacements have started."""
 
 TAINT = {"key": HOST_LABEL, "effect": "NoSchedule"}
 """Keeps off pods without a virtual function, which would get no network on a host."""
@@ -62,6 +64,10 @@ class HostState:
     def progress(self) -> str:
         """A `Progress` value. It is empty if no command has changed the host, or only an earlier release has."""
         return text_at(self.annotations, PROGRESS)
+
+    @property
+    def evicted(self) -> set[str]:
+        return set(text_at(self.annotations, EVICTED).split(",")) - {""}
 
     @property
     def is_unverified(self) -> bool:

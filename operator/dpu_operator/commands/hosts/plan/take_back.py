@@ -42,7 +42,9 @@ def phases(host: HostState) -> list[Phase]:
         return []
     key, pool = host.network_label[0], machine_config.own_pool(host)
     found = [
-        phase(f"Cordon and taint {host.name}", steps.begin(host, Progress.TAKING_BACK)),
+        phase(
+            f"Cordon and taint {host.name}", steps.begin(host, Progress.TAKING_BACK, workloads.eviction_record(host))
+        ),
         phase("Evict its pods, and those of DaemonSets last", workloads.drain(host) if key in host.labels else ()),
         phase(f"Remove the label {key} and the annotations for its DPU", _remove_label(host)),
     ]

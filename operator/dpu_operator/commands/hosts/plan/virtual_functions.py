@@ -30,6 +30,7 @@ from dpu_operator.plan.objects import PART_OF_LABEL, manifest
 NAMESPACE_LABEL = "dpu.openshift.io/virtual-functions"
 """On a namespace, gives its pods a virtual function. A pod opts out with the value `false`."""
 NETWORK = "v1.multus-cni.io/default-network"
+TOLERATION = {"key": HOST_LABEL, "operator": "Exists", "effect": "NoSchedule"}
 _ATTACHMENT = f"{ATTACHMENT_REF.namespace}/{ATTACHMENT_REF.name}"
 _PRIMARY_ATTACHMENT = f"{DEFAULT_NETWORK_REF.namespace}/{DEFAULT_NETWORK_REF.name}"
 PRIMARY_LABEL = "k8s.ovn.org/primary-user-defined-network"
@@ -115,9 +116,7 @@ def build_patch(workload: Obj, served: Label, *, primary_network: bool = False) 
     spec = map_at(workload, *path, "spec")
     tolerations = [each for each in list_at(spec, "tolerations") if dig(each, "key") != HOST_LABEL]
     # A patch replaces the whole list of tolerations.
-    patch: Obj = {
-        "spec": {"tolerations": [*tolerations, {"key": HOST_LABEL, "operator": "Exists", "effect": "NoSchedule"}]}
-    }
+    patch: Obj = {"spec": {"tolerations": [*tolerations, TOLERATION]}}
     if workload["kind"] != DAEMON_SET.kind and not spec.get("hostNetwork"):
         device = {PREFIX + PODS: "2" if primary_network else "1"}
         resources = {"requests": device, "limits": device}

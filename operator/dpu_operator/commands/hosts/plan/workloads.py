@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from dpu_operator.commands.hosts.plan import virtual_functions
 from dpu_operator.commands.hosts.plan.names import PODS, PREFIX
-from dpu_operator.commands.hosts.plan.state import HostState, daemon_set_of
+from dpu_operator.commands.hosts.plan.state import EVICTED, HostState, daemon_set_of
 from dpu_operator.commands.hosts.plan.steps import Action, Step, Wait, pod_name
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, text_at
@@ -30,7 +30,7 @@ def drain(host: HostState) -> Iterator[Step]:
     """
     if unmanaged := unmanaged_pods(host):
         yield Wait(f"you to delete {list_pods(unmanaged)}", "A pod without a controller would not be recreated.")
-    yield from _evict(host, _workload_pods(host), "")
+    yield from _evict(host, workload_pods(host), "")
     kept_off = [pod for pod in daemon_set_pods(host) if has_pod_network(pod) and not tolerates_taint(pod)]
     # A kubelet that is not Ready may never finish the termination.
     yield from _evict(host, [pod for pod in kept_off if is_ready(host.node) or not is_terminating(pod)], "DaemonSet ")
@@ -45,13 +45,25 @@ def _evict(host: HostState, pods: Sequence[Obj], kind: str) -> Iterator[Step]:
         yield Wait(f"{list_pods(pods)} to terminate", f"Finalizers: {list_names(finalizers)}." if finalizers else "")
 
 
-def _workload_pods(host: HostState) -> tuple[Obj, ...]:
+def workload_pods(host: HostState) -> tuple[Obj, ...]:
     return pods_to_evict(host.pods, host.node, since=cordoned_at(host.node))
+
+
+def controller_name(pod: Obj) -> str:
+    """Return `namespace/Kind/name` of a pod's own controller, which also creates its replacement."""
+    owner = controller_of(pod)
+    return f"{text_at(pod, 'metadata', 'namespace')}/{text_at(owner, 'kind')}/{text_at(owner, 'name')}"
+
+
+def eviction_record(host: HostState) -> Obj:
+    """Return the annotation that names the controllers of the working pods that a transition is about to evict."""
+    working = filter(is_ready, workload_pods(host)) if is_ready(host.node) else ()
+    return {EVICTED: ",".join(sorted({*host.evicted, *map(controller_name, working)})) or None}
 
 
 def unmanaged_pods(host: HostState) -> list[Obj]:
     """Return the pods that no controller would recreate after an eviction."""
-    pods = _workload_pods(host)
+    pods = workload_pods(host)
     return [pod for pod in pods if not controller_of(pod) and not is_terminating(pod)]
 
 

@@ -7,15 +7,16 @@ ovnkube on a host needs an IPv4 address on the port itself, and exits if the add
 import re
 from collections.abc import Iterator
 
-from dpu_operator.commands.hosts.model import Readiness
+from dpu_operator.commands.hosts.model import Inventory, Readiness
 from dpu_operator.commands.hosts.plan import hand_over, policies
 from dpu_operator.commands.hosts.plan.cards import Port, address_is_elsewhere, gateway
-from dpu_operator.commands.hosts.plan.checks.result import Finding, failed, pending, warning
+from dpu_operator.commands.hosts.plan.checks.pools import unread_config
+from dpu_operator.commands.hosts.plan.checks.result import Finding, failed, pending, unread, warning
 from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, SRIOV_CONFIG_REF
 from dpu_operator.commands.hosts.plan.state import HostState
 from dpu_operator.commands.hosts.plan.steps import Wait, quoted
 from dpu_operator.commands.hosts.plan.tenant_objects import DEVICE_PLUGIN_GATE, blocks_device_plugin
-from dpu_operator.kinds import SRIOV_NODE_STATE, Obj
+from dpu_operator.kinds import NETWORK_CONFIG_POLICY, NETWORK_STATE, SRIOV_NODE_STATE, Obj
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.plan.nodes.mac_addresses import annotated, normalize
 
@@ -57,6 +58,9 @@ def functions(host: HostState, port: Port) -> Iterator[Finding]:
 
 def address(host: HostState, port: Port, readiness: Readiness) -> Iterator[Finding]:
     """Check that the port will have an IPv4 address of its own."""
+    yield from unread_config(host)
+    if readiness.network_state_forbidden:
+        yield failed(f"This account may not read {NETWORK_STATE.plural}. Use that of the tenant's administrator.")
     name = f"port {port.name} of {host.name}"
     interfaces = list_at(readiness.network_state, "status", "currentState", "interfaces")
     if above := _bond(host, port, interfaces) or _vlan(host, port, interfaces):
@@ -108,11 +112,13 @@ def _kernel_argument(host: HostState, port: Port, kind: str) -> str:
     return ""
 
 
-def nmstate(host: HostState, readiness: Readiness) -> Iterator[Finding]:
+def nmstate(host: HostState, inventory: Inventory) -> Iterator[Finding]:
     """Check that NMState does not define the host's bridge. Unlike the default one, that outlives a reboot.
 
     The file names are those of MCO's templates/common/_base/files/nmstate-configuration.yaml.
     """
+    yield from unread_config(host)
+    yield from unread(inventory, [NETWORK_CONFIG_POLICY])
     effect = f"That needs Open vSwitch, so {host.name} would boot without its address."
     paths = {f"{_NMSTATE_FOLDER}/{name}.yml" for name in (host.name.partition(".")[0], "cluster")}
     configs = (host.current_config, host.hosts_config)
@@ -121,7 +127,7 @@ def nmstate(host: HostState, readiness: Readiness) -> Iterator[Finding]:
         yield failed(
             f"A MachineConfig has NMState build {_BRIDGE} from {path}. {effect} Reinstall the host without that file."
         )
-    for policy in readiness.network_policies:
+    for policy in inventory.all(NETWORK_CONFIG_POLICY):
         interfaces = list_at(policy, "spec", "desiredState", "interfaces")
         builds = any(dig(each, "name") == _BRIDGE and dig(each, "state") != "absent" for each in interfaces)
         if builds and map_at(policy, "spec", "nodeSelector").items() <= host.labels.items():

@@ -7,6 +7,7 @@ from dpu_operator.commands.hosts.plan import hand_over, steps
 from dpu_operator.commands.hosts.plan.checks.result import Finding, failed, pending, warning
 from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu
 from dpu_operator.kinds import CONFIG_MAP
+from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import condition, list_at, map_at, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.conditions import tenant_credentials_valid
@@ -32,6 +33,8 @@ def operator(dpu: ServingDpu, readiness: Readiness) -> Iterator[Finding]:
     if text_at(condition(config, "MachineConfigApplied"), "reason") == Reason.REMOVING:
         yield failed(f"OVNKubeConfig {owner} is being deleted. Apply it again when it is gone.")
     scripts = dpu.infra.live.get(Ref(CONFIG_MAP, dpu.infra.namespace, SCRIPTS))
+    if dpu.infra.env_overrides.visibility is Visibility.FORBIDDEN:
+        yield warning(f"This account may not read the ConfigMaps of {owner}, so the operator's release is not known.")
     if scripts is not None and "chassis.sh" not in map_at(scripts, "data"):
         yield failed(
             "The operator is older than this command, so the tenant would reject the DPU's chassis ID. "

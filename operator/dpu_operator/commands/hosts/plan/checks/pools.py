@@ -41,8 +41,15 @@ def _room(host: HostState, name: str) -> Iterator[Finding]:
     yield from map(pending, pool_limit.wait_for_room(host, name, nodes))
 
 
+def unread_config(host: HostState) -> Iterator[Finding]:
+    """Warn if a check has to do without the rendered MachineConfig that the host runs."""
+    if host.current_config is None:
+        yield warning(f"The rendered MachineConfig of {host.name} can't be read, so what it sets was not checked.")
+
+
 def operating_system(host: HostState) -> Iterator[Finding]:
     """Check that the host keeps its operating system in the hosts' pool."""
+    yield from unread_config(host)
     if changes := list(machine_config.unwanted_changes(host, POOL)):
         yield from map(failed, changes)
         return

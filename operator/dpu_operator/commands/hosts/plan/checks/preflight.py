@@ -7,6 +7,7 @@ from dpu_operator.commands.hosts.model import Readiness
 from dpu_operator.commands.hosts.plan import machine_config, refusals, steps, take_back, virtual_functions, workloads
 from dpu_operator.commands.hosts.plan.changes import changes, unserved
 from dpu_operator.commands.hosts.plan.checks import card, dpus, features, pools
+from dpu_operator.commands.hosts.plan.checks.placement import Placement
 from dpu_operator.commands.hosts.plan.checks.result import Check, Finding, Result, check, failed, pending, warning
 from dpu_operator.commands.hosts.plan.compose import HostsPlan
 from dpu_operator.commands.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
@@ -19,9 +20,11 @@ from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import detect
 
 
-def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, readiness: Readiness) -> list[Check]:
+def before_hand_over(
+    host: HostState, dpu: ServingDpu | None, plan: HostsPlan, readiness: Readiness, placement: Placement
+) -> list[Check]:
     """Check everything that can be known while the host still has its own network."""
-    name, port = host.name, dict(plan.ports).get(host.name)
+    name, port, inventory = host.name, dict(plan.ports).get(host.name), placement.inventory
     tenant = (failed(obstacle.message) for obstacle in refusals.tenant_obstacles(host.side))
     basics = check("tenant", tenant, "The tenant supports hosts with DPUs.")
     if basics[0].result is Result.OK:
@@ -31,7 +34,11 @@ def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, r
     found = [
         *check("operator", dpus.operator(dpu, readiness), f"The operator runs and serves {dpu.infra.owner}."),
         *check("DPU", dpus.dpu_itself(host, dpu), f"{dpu.name} is ready for its host."),
-        *check("features", features.findings(host, dpu, readiness), "No network feature is known to break hosts."),
+        *check(
+            "features",
+            features.findings(host, dpu, readiness, inventory),
+            "No network feature is known to break hosts.",
+        ),
         *check("mapping", dpus.mapping(host, dpu), f"No MAC address contradicts that {dpu.name} sits in {name}."),
         *check("permissions", dpus.access(host, dpu, readiness), f"The DPUs' kubeconfig may act for {name}."),
         *check("host", _machine(host), f"{name} reaches the API server and can be updated."),
@@ -39,10 +46,11 @@ def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, r
         *check("OS", pools.operating_system(host), f"{name} keeps its OS image."),
         *check("link", card.link(host, port), f"{SRIOV_NODE_STATE.kind} {name} reports no fault of {port.name}."),
         *check("address", card.address(host, port, readiness), f"{port.name} has one; no bond or VLAN is reported."),
-        *check("NMState", card.nmstate(host, readiness), "NMState does not define br-ex."),
+        *check("NMState", card.nmstate(host, inventory), "NMState does not define br-ex."),
         *check("functions", card.functions(host, port), f"{port.name} has {port.functions} virtual functions."),
         *check("pods", _unmanaged_pods(host), "Every pod has a controller that recreates it."),
         *check("DaemonSets", _daemon_sets(host), "The taint keeps no DaemonSet off the host."),
+        *placement.checks(host),
     ]
     if host.has_left_own_network:
         # Stopping now would only leave the host without any network.
@@ -50,7 +58,7 @@ def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, r
     return basics + found
 
 
-def before_take_back(host: HostState) -> list[Check]:
+def before_take_back(host: HostState, placement: Placement) -> list[Check]:
     """Check everything that can be known before the host's labels change."""
     if problems := list(_is_dpu(host)):
         return check("node", problems, "")
@@ -64,10 +72,12 @@ def before_take_back(host: HostState) -> list[Check]:
         # Only warnings: a take-back may be the one way to give the host a network again.
         side_effects = map(warning, machine_config.unwanted_changes(host, pool))
         found += check("OS", side_effects, "It loses no layered image, and no paused pool holds back an update.")
+    is_drained = host.network_label[0] not in host.labels
     return [
         *found,
         *check("chassis ID", _chassis_id(host), "It stays as it is."),
-        *check("pods", _pods_on_dpu(host), "Every pod has a controller, and none requests a virtual function."),
+        *check("pods", () if is_drained else _unmanaged_pods(host), "Every pod has a controller that recreates it."),
+        *([] if is_drained else placement.checks(host)),
     ]
 
 
@@ -141,6 +151,7 @@ def _connection(host: HostState) -> Iterator[Finding]:
 
 
 def _mask(host: HostState) -> Iterator[Finding]:
+    yield from pools.unread_config(host)
     if not machine_config.masks_switch(host.current_config):
         return
     masked = f"An earlier release masked openvswitch.service on {host.name}"
@@ -160,15 +171,4 @@ def _chassis_id(host: HostState) -> Iterator[Finding]:
         yield warning(
             f"The ID on Node {host.name} may be its DPU's, and is replaced by the host's own. If it changes and other "
             "nodes need a correction, the last step prints the command."
-        )
-
-
-def _pods_on_dpu(host: HostState) -> Iterator[Finding]:
-    if host.network_label[0] not in host.labels:
-        return
-    yield from _unmanaged_pods(host)
-    if pods := [pod for pod in host.pods if workloads.requests_function(pod)]:
-        yield warning(
-            f"The replacements of {workloads.list_pods(pods)} request a virtual function, so they only work on a host "
-            "that a DPU serves. Remove the request from their workloads unless another such host has room."
         )

@@ -1,10 +1,12 @@
 """The result of a check."""
 
 import enum
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
+from dpu_operator.commands.hosts.model import Inventory
 from dpu_operator.commands.hosts.plan.steps import Wait
+from dpu_operator.kinds import Kind
 
 
 class Result(enum.StrEnum):
@@ -46,6 +48,11 @@ def warning(message: str) -> Finding:
 
 def pending(wait: Wait) -> Finding:
     return Finding(Result.PENDING, wait.message)
+
+
+def unread(inventory: Inventory, kinds: Iterable[Kind], severity: Callable[[str], Finding] = failed) -> list[Finding]:
+    """Return a finding for each of a check's inputs that could not be read."""
+    return [severity(inventory.unread[kind]) for kind in kinds if kind in inventory.unread]
 
 
 def check(name: str, findings: Iterable[Finding], passed: str) -> list[Check]:

@@ -283,6 +283,6 @@ def test_requests_grow_linearly(world, command, size):
 
         server.list = counting
     command("--hand-over", "--all", "--max-unavailable=4", code=0)
-    assert reads["large"] == 8, "four collections, once for the checks and once for the run"
+    assert reads["large"] == 10, "five collections, once for the checks and once for the run"
     assert reads["all"] <= 520 + 155 * size, reads
     assert len(world.tenant.writes) <= 8 * size

@@ -202,7 +202,7 @@ def test_take_back_evicts_pods_while_they_have_a_network(world, command):
         assert workers.NETWORK_LABEL in world.labels() or not world.workloads()
 
     command.meanwhile = check
-    assert "The replacements of pod shop/web request a virtual function" in command.take_back().out
+    command.take_back("--allow-stranded", "all")
 
 
 def test_daemon_set_pods_are_recreated_for_the_admission_policy(bare, command):

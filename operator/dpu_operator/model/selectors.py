@@ -1,0 +1,57 @@
+"""Evaluates label selectors, node selector terms and tolerations as Kubernetes does."""
+
+import re
+from collections.abc import Mapping
+
+from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
+
+_INTEGER = re.compile(r"[+-]?[0-9]{1,18}")
+
+
+def matches(selector: Obj | None, labels: Mapping[str, str]) -> bool:
+    """Return whether a LabelSelector matches. An empty one matches everything, and a missing one nothing."""
+    if selector is None or not map_at(selector, "matchLabels").items() <= labels.items():
+        return False
+    return all(_satisfies(each, labels) for each in list_at(selector, "matchExpressions"))
+
+
+def matches_node(selector: Obj | None, node: Obj) -> bool:
+    """Return whether a NodeSelector matches. A missing one matches every node, and an empty term none."""
+    return selector is None or any(
+        any(term.values())
+        and matches(term, labels_of(node))
+        and all(_satisfies(each, {"metadata.name": name_of(node)}) for each in list_at(term, "matchFields"))
+        for term in list_at(selector, "nodeSelectorTerms")
+    )
+
+
+def is_tolerated(taint: Obj, pod: Obj) -> bool:
+    """Return whether a pod tolerates a taint (`ToleratesTaint` in k8s.io/api, core/v1/toleration.go)."""
+    return any(
+        text_at(each, "effect") in ("", taint.get("effect"))
+        and (text_at(each, "key") == taint.get("key") or (not text_at(each, "key") and _is_wildcard(each)))
+        and (_is_wildcard(each) or text_at(each, "value") == text_at(taint, "value"))
+        for each in list_at(pod, "spec", "tolerations")
+    )
+
+
+def _is_wildcard(toleration: Obj) -> bool:
+    return text_at(toleration, "operator") == "Exists"
+
+
+def _satisfies(expression: Obj, labels: Mapping[str, str]) -> bool:
+    key, values = expression.get("key", ""), expression.get("values") or []
+    match expression.get("operator"):
+        case "In":
+            return key in labels and labels[key] in values
+        case "NotIn":
+            return key not in labels or labels[key] not in values
+        case "Exists":
+            return key in labels
+        case "DoesNotExist":
+            return key not in labels
+        case "Gt" | "Lt" as operator if values and all(map(_INTEGER.fullmatch, (labels.get(key, ""), values[0]))):
+            difference = int(labels[key]) - int(values[0])
+            return difference > 0 if operator == "Gt" else difference < 0
+    return False
