@@ -12,6 +12,10 @@ class ClusterUnreachableError(UserError):
     """A cluster is temporarily unavailable."""
 
 
+class LoginError(ClusterUnreachableError):
+    """A cluster is unavailable until the administrator logs in again."""
+
+
 @contextmanager
 def user_errors(access: Access, permissions: str, *, which: str = "infra") -> Iterator[None]:
     """Convert API and connection errors in this block into a UserError with a remedy.
@@ -29,7 +33,7 @@ def user_errors(access: Access, permissions: str, *, which: str = "infra") -> It
             problem = f"The {which} cluster at {access.host} does not accept this credential (HTTP 401)."
             if access.login and access.login.problem:
                 problem += f" {access.login.problem}"
-            raise UserError(problem, "Log in again, or name another kubeconfig or --context.") from None
+            raise LoginError(problem, "Log in again, or name another kubeconfig or --context.") from None
         if error.status == 429 or error.status >= 500:
             raise ClusterUnreachableError(
                 f"The {which} cluster at {access.host} can't handle the request now: {error}.",

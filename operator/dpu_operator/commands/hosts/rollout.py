@@ -9,7 +9,7 @@ import asyncio
 import time
 from collections.abc import Callable, Collection, Sequence
 
-from dpu_operator.commands.common.infra_cluster import ClusterUnreachableError
+from dpu_operator.commands.common.infra_cluster import ClusterUnreachableError, LoginError
 from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.plan.checks.placement import Placement
 from dpu_operator.commands.hosts.plan.checks.result import Result
@@ -101,6 +101,8 @@ class Rollout:
         try:
             seen = await clusters.observe([each.name for each in (*in_flight, *following)])
         except ClusterUnreachableError as error:
+            if isinstance(error, LoginError) and not in_flight:
+                raise  # no host depends on this command now
             for each in self._timed():
                 each.lines = _waiting_for_server(error)
             return
@@ -183,4 +185,5 @@ class Rollout:
 
 
 def _waiting_for_server(error: ClusterUnreachableError) -> list[str]:
-    return [Wait("the API server", error.message).message]
+    subject = "you to log in again in another terminal" if isinstance(error, LoginError) else "the API server"
+    return [Wait(subject, error.message).message]

@@ -286,3 +286,15 @@ def test_requests_grow_linearly(world, command, size):
     assert reads["large"] == 10, "five collections, once for the checks and once for the run"
     assert reads["all"] <= 520 + 155 * size, reads
     assert len(world.tenant.writes) <= 8 * size
+
+
+@pytest.mark.parametrize(("state", "code"), [(MOVING, 0), (None, 1)])
+def test_expired_login_is_waited_for_while_a_host_is_under_way(world, command, state, code):
+    errors = [ApiError(401, "Unauthorized", "Unauthorized")] * 2
+
+    def expire(_verb, ref):
+        has_begun = command.observations > 1 and world.states()[0] == state
+        return errors.pop() if errors and has_begun and ref.kind == POD else None
+
+    world.tenant.refuse = expire
+    assert ("Waiting for you to log in again" in command.hand_over(code=code).out) == (code == 0)
