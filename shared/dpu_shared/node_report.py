@@ -23,6 +23,8 @@ TIME = PREFIX + "time"
 VERSION = PREFIX + "version"
 HOST_PF_MACS = "dpu.openshift.io/host-pf-macs"
 """MAC addresses of the host's physical functions (lowercase, comma-separated), used to find the tenant node."""
+UPLINK_PORT = "dpu.openshift.io/uplink-port"
+"""The card's port that the bridge connects the host to, counted from 0. It is the PCI function number on both sides."""
 UPLINK_MTU = "dpu.openshift.io/uplink-mtu"
 BRIDGE_MTU = "dpu.openshift.io/bridge-mtu"
 TENANT_API = "dpu.openshift.io/tenant-api"
@@ -94,6 +96,8 @@ class NodeReport:
     """See `WARNING`."""
     card: CardReport | None = None
     """None if the agent is older, or if the annotation is malformed. Neither affects the state."""
+    uplink_port: int | None = None
+    """See `UPLINK_PORT`. None if the bridge has no uplink, or the agent is older."""
 
     @property
     def can_serve(self) -> bool:
@@ -110,6 +114,7 @@ class NodeReport:
             TIME: _format_time(self.time),
             VERSION: self.version,
             HOST_PF_MACS: ",".join(self.host_pf_macs),
+            UPLINK_PORT: _format_int(self.uplink_port),
             UPLINK_MTU: _format_int(self.uplink_mtu),
             BRIDGE_MTU: _format_int(self.bridge_mtu),
             TENANT_API: self.tenant_api,
@@ -168,6 +173,7 @@ def parse(annotations: Mapping[str, str]) -> NodeReport | None:
         time=_parse_time(annotations.get(TIME, "")),
         version=annotations.get(VERSION, ""),
         host_pf_macs=tuple(mac.strip().lower() for mac in macs.split(",") if mac.strip()),
+        uplink_port=_parse_int(annotations.get(UPLINK_PORT, "")),
         uplink_mtu=_parse_int(annotations.get(UPLINK_MTU, "")),
         bridge_mtu=_parse_int(annotations.get(BRIDGE_MTU, "")),
         tenant_api=annotations.get(TENANT_API, ""),

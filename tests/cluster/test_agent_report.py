@@ -248,6 +248,7 @@ async def test_report_from_previous_boot_is_replaced(infra, files):
         node_report.WARNING: "",
         node_report.CARD: "",
         node_report.HOST_PF_MACS: "",
+        node_report.UPLINK_PORT: "",
         node_report.UPLINK_MTU: "",
         node_report.BRIDGE_MTU: "",
         node_report.TENANT_API: "",

@@ -31,7 +31,7 @@ _STATE_ANNOTATIONS = (
     "machineconfiguration.openshift.io/",
     node_report.PREFIX, node_report.TENANT_API, node_report.CLOCK_OFFSET, node_report.UPLINK_MTU,
     node_report.BRIDGE_MTU, node_report.HOST_DRAINED, reboots.PODS_CHECKED, cases.HELD_FOR, steps.CORDONED_BEFORE,
-    steps.EXCLUDED, pods.DRAINED_SINCE,
+    steps.EXCLUDED, pods.DRAINED_SINCE, node_report.UPLINK_PORT,
 )  # fmt: skip
 """Prefixes of the Node annotations that report state, and do not affect the layout."""
 

@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 
 from dpu_operator.commands.hosts.model import Obstacle
 from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import dig, list_at, map_at, text_at
+from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated, normalize, reported
+from dpu_operator.plan.reports import report_on
 
 MAX_FUNCTIONS = 128
 """The most virtual functions per Mellanox port that the SR-IOV network operator accepts."""
@@ -31,15 +32,16 @@ class Port:
     """Its entry in the SriovNetworkNodeState. Ports with the same name and number of functions share their policies."""
 
 
-def find_port(host: str, dpu: Obj, state: Obj | None) -> Port | Obstacle:
-    """Return the card's first port, or the reason why no port is usable.
+def find_port(node: Obj, dpu: Obj, state: Obj | None) -> Port | Obstacle:
+    """Return the port that the DPU's bridge serves, or the reason why no port is usable.
 
     Args:
-        host: the name of the tenant's Node.
+        node: the tenant's Node.
         dpu: the Node of its DPU, which may report the MAC addresses of the host's ports.
         state: the host's SriovNetworkNodeState.
 
     """
+    host = name_of(node)
     if state is None:
         return Obstacle(
             f"The tenant's SR-IOV network operator has not reported the network cards of {host}.",
@@ -62,6 +64,19 @@ def find_port(host: str, dpu: Obj, state: Obj | None) -> Port | Obstacle:
             "Wait until the DPU's agent has reported, and run this again.",
             host,
         )
+    if (report := report_on(dpu)) and report.uplink_port is not None:
+        address = f"{_card(own[0])}.{report.uplink_port}"
+        if served := next((each for each in cards if text_at(each, "pciAddress") == address), None):
+            return _usable(host, served)
+        return Obstacle(
+            f"The bridge of {name_of(dpu)} uses port {report.uplink_port} of the card, but the SR-IOV network operator "
+            f"reports no device {address} in {host}.",
+            "Check whether `lspci` shows it there, or connect the DPU through the other port.",
+            host,
+        )
+    # A port that carries the node's address must be connected to the DPU's bridge.
+    gateway_mac = normalize(text_at(gateway(node), "mac-address"))
+    own = [each for each in own if gateway_mac and normalize(text_at(each, "mac")) == gateway_mac] or own
     return _usable(host, min(own, key=lambda each: (text_at(each, "pciAddress"), text_at(each, "name"))))
 
 

@@ -137,7 +137,7 @@ class _Cards:
         self.notes: list[str] = []
         states = {name_of(state): state for state in side.cards}
         for host in hosts:
-            port = find_port(host.name, host.dpu, states.get(host.name))
+            port = find_port(host.node, host.dpu, states.get(host.name))
             if isinstance(port, Obstacle):
                 self.obstacles.append(port)
                 continue

@@ -91,7 +91,7 @@ def preset_address(host: HostState, dpu: ServingDpu) -> str:
     """
     if (detect(host.side.tenant).minor or HOST_ADDRESS_SINCE) >= HOST_ADDRESS_SINCE:
         return ""
-    port = cards.find_port(host.name, dpu.node, host.cards)
+    port = cards.find_port(host.node, dpu.node, host.cards)
     addresses = list_at(cards.gateway(host.node), "ip-addresses")
     if isinstance(port, Obstacle) or cards.address_is_elsewhere(host.node, port) or not addresses:
         return ""

@@ -1,6 +1,7 @@
 """Tests for the objects that a tenant's hosts need, in an order and form that its API server and operators accept."""
 
 import dataclasses
+import json
 
 import pytest
 
@@ -9,7 +10,7 @@ from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF
 from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE, OPERATOR_NETWORK, SRIOV_CONFIG
 from dpu_operator.model.objects import HOST_LABEL, SRIOV_NAMESPACE, Ref, ref_of
 from dpu_operator.plan.delivery.ignition import verify
-from dpu_shared.node_report import HOST_PF_MACS
+from dpu_shared.node_report import HOST_PF_MACS, NodeReport, State
 from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters, obj, policy, port
 
 OURS = ("dpu-management-ens1f0np0-8", "dpu-pods-ens1f0np0-8")
@@ -286,3 +287,19 @@ def test_card_is_chosen_by_mac_and_uses_its_first_port(clusters):
     )
     clusters.annotate_dpu("dpu-1", **{HOST_PF_MACS: f"0c:42:a1:00:00:08,{mac}"})
     assert dict(clusters.plan().ports)["dpu-host-1"].name == "ens4f0"
+
+
+@pytest.mark.parametrize(
+    ("uplink", "address_on", "expected"),
+    [(1, 9, "ens1f1"), (0, 1, "ens1f0"), (None, 1, "ens1f1"), (None, 9, "ens1f0"), (2, 0, None)],
+)
+def test_port_in_the_dpus_bridge_is_divided(clusters, uplink, address_on, expected):
+    mac = "0c:42:a1:00:00:0{}".format
+    clusters.cards(HOSTS[0], *(port(f"ens1f{n}", mac=mac(n), pciAddress=f"0000:03:00.{n}") for n in range(2)))
+    report = NodeReport(State.READY, host_pf_macs=(mac(0), mac(1)), uplink_port=uplink)
+    clusters.annotate_dpu("dpu-0", **report.to_annotations())
+    gateway = {"k8s.ovn.org/l3-gateway-config": json.dumps({"default": {"mac-address": mac(address_on)}})}
+    clusters.tenant.patch_now(Ref(NODE, None, HOSTS[0]), {"metadata": {"annotations": gateway}})
+    found = clusters.plan()
+    assert {host: each.name for host, each in found.ports}.get(HOSTS[0]) == expected
+    assert bool(found.obstacles) == (expected is None)
