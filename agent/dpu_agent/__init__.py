@@ -4,6 +4,10 @@ The agent repeats three stages. `observe` reads the machine's state into an immu
 function from that observation to steps and problems. `apply` runs the steps, and verifies each one by observing again.
 All access to the machine goes through the protocols in `machine`, which `dpu` implements. `loop` drives the stages, and
 `report`, `api` and `output` publish the result on the Node, over local HTTP and on the console.
+
+The network waits for the early stage, so the modules that it loads must be cheap to import. Their internal records are
+named tuples, which Python creates several times faster than frozen dataclasses. Observations and steps stay
+dataclasses: they need field metadata, and equality by type.
 """
 
 from dpu_shared import __version__ as __version__

@@ -1,8 +1,8 @@
 """Runs the steps of a plan in order, and verifies each one by observing the machine again."""
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
-from typing import Protocol, assert_never
+from contextlib import suppress
+from typing import NamedTuple, Protocol, assert_never
 
 from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.decision import Blocks, DpuPlan, Failure, Outcome
@@ -30,6 +30,8 @@ _TIMEOUT = 5.0
 """Seconds to wait for a step to take effect. udev and ovs-vswitchd react asynchronously."""
 _RESTART_TIMEOUT = 15.0
 """The same for a restart of ovs-vswitchd, which has to reopen every port."""
+_RENAME_SECONDS = 0.5
+"""How long udev gets for new representors before the first attempt to verify a mode change."""
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 0.5
 _BRIDGE_STEPS = (SetLink, AddPort, MovePort, RecreatePort, RemovePort, NameUplink)
 _OVS_STEPS = (SetOffload, RestartVswitchd, AddPort, MovePort, RecreatePort, RemovePort, NameUplink)
@@ -43,8 +45,7 @@ class Observer(Protocol):
     def failed(self, failure: Failure) -> None: ...
 
 
-@dataclass(frozen=True, slots=True)
-class _Check:
+class _Check(NamedTuple):
     """The result of verifying a step. If the step is not done, the message explains why."""
 
     done: bool
@@ -147,6 +148,10 @@ def perform(action: Action, machine: Machine) -> None:
             # wrong name.
             machine.udev.settle()
             machine.devlink.set_switchdev(action.function)
+            # An observation during udev's renaming would have to be repeated, and its reads from /sys spin while the
+            # RTNL lock is held (net/core/net-sysfs.c, `restart_syscall`). The verification reports a slow udev.
+            with suppress(MachineError):
+                machine.udev.settle(_RENAME_SECONDS)
         case InstallRules():
             machine.udev.install_rules()
         case TriggerUdev():

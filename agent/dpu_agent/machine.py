@@ -186,8 +186,8 @@ class Udev(Protocol):
         """Apply the rules to the netdev as if it had just been added, and wait for udev to finish."""
         ...
 
-    def settle(self) -> None:
-        """Wait until udev has processed all queued events."""
+    def settle(self, seconds: float | None = None) -> None:
+        """Wait until udev has processed all queued events. `seconds` replaces the default timeout."""
         ...
 
     def watch(self, wake: Wake) -> Watch: ...

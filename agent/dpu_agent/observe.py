@@ -7,7 +7,7 @@ import errno
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.observation import (
@@ -24,11 +24,13 @@ from dpu_agent.model.observation import (
     Rules,
     Unseen,
 )
-from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.missing_bridge import lacks_uplink
 from dpu_agent.plan.offload_problems import unverified_uplink, uplink_name
 from dpu_agent.plan.ports import may_need_disruption, uplink_names
 from dpu_shared.card_report import Firmware, FunctionReport, HealthReporter
+
+if TYPE_CHECKING:
+    from dpu_agent.model.telemetry import CardReadings
 
 _T = TypeVar("_T")
 
@@ -48,7 +50,7 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
     """
     collector = _Collector()
     sysfs = machine.sysfs
-    functions = _functions(collector, machine)
+    functions = _functions(collector, machine, at_boot=at_boot)
     netdevs = _netdevs(collector, machine, functions)
     seen = Observation(
         boot_id=collector.query("sysfs", sysfs.boot_id, ""),
@@ -64,7 +66,9 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
         network_setup=collector.query("sysfs", sysfs.network_setup, ""),
         unseen=tuple(collector.unseen),  # after all queries
     )
-    if may_need_disruption(seen):  # this query costs more than the rest of an observation
+    # At boot the card's links are normally still down, and so carry nothing.
+    all_down = at_boot and not any(each.up for each in netdevs if each.function)
+    if not all_down and may_need_disruption(seen):  # this query costs more than the rest of an observation
         carrying = collector.query("links", machine.links.carrying, frozenset[str]())
         netdevs = tuple(replace(each, carries_host=each.name in carrying) for each in netdevs)
         seen = replace(seen, netdevs=netdevs, unseen=tuple(collector.unseen))
@@ -82,8 +86,10 @@ def _builder(machine: Machine) -> BridgeBuilder | None:
         return None  # the missing bridge is still reported
 
 
-def read_card(machine: Machine, observation: Observation) -> CardReadings:
+def read_card(machine: Machine, observation: Observation) -> "CardReadings":
     """Read the firmware, health and link speeds of the observed card."""
+    from dpu_agent.model.telemetry import CardReadings  # noqa: PLC0415 - the early stage does not need it
+
     collector, card = _Collector(), machine.card
     no_reporters: tuple[HealthReporter, ...] = ()
     functions = []
@@ -135,20 +141,25 @@ class _Collector:
         return not any(each.what == what for each in self.unseen)
 
 
-def _functions(collector: _Collector, machine: Machine) -> tuple[PciFunction, ...]:
+def _functions(collector: _Collector, machine: Machine, *, at_boot: bool) -> tuple[PciFunction, ...]:
     nothing: tuple[tuple[str, str, str], ...] = ()
     return tuple(
-        _function(collector, machine, *found) for found in collector.query("sysfs", machine.sysfs.functions, nothing)
+        _function(collector, machine, *found, at_boot=at_boot)
+        for found in collector.query("sysfs", machine.sysfs.functions, nothing)
     )
 
 
-def _function(collector: _Collector, machine: Machine, address: str, device: str, driver: str) -> PciFunction:
+def _function(
+    collector: _Collector, machine: Machine, address: str, device: str, driver: str, *, at_boot: bool
+) -> PciFunction:
     mode = EswitchMode.UNKNOWN
     ports: tuple[Port, ...] = ()
     if collector.is_available("devlink"):
         try:
             mode = machine.devlink.mode(address)
-            ports = machine.devlink.ports(address)
+            # Before the mode change there is only the physical port, which the plan also finds by its netdev.
+            if not (at_boot and mode in (EswitchMode.LEGACY, EswitchMode.NONE)):
+                ports = machine.devlink.ports(address)
         except MachineError as error:
             # If devlink is missing altogether, report that once instead of for each function.
             collector.record_error("devlink" if error.errno == errno.ENOENT else address, error)

@@ -9,8 +9,8 @@ import errno
 import os
 import stat
 import sys
-from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
+from typing import NamedTuple
 
 _INIT_ROOT = Path("/proc/1/root")
 _MOUNTED = Path("/host")
@@ -27,8 +27,7 @@ except OSError as error:
 _LINKS = 40  # as many symbolic links as the kernel follows for one path (ELOOP)
 
 
-@dataclass(frozen=True, slots=True)
-class Paths:
+class Paths(NamedTuple):
     """The machine's directories.
 
     Args:

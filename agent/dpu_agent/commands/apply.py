@@ -13,9 +13,8 @@ from dpu_agent.commands.wiring import Pipeline, open_machine, resolve_root
 from dpu_agent.dpu import early
 from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.decision import Blocks, DpuPlan, DpuVerdict, Failure, Stage
+from dpu_agent.model.observation import Observation
 from dpu_agent.model.steps import Step
-from dpu_agent.output.console import plan_text, status_text
-from dpu_agent.output.documents import plan_document, status_document, step_document
 from dpu_shared import console
 
 if TYPE_CHECKING:
@@ -29,8 +28,15 @@ def main(arguments: argparse.Namespace) -> int:
         if not arguments.dry_run:
             return _apply(arguments, machine, root, Pipeline(stage))
         observation = observe()
+    return _show_plan(observation, stage, output=arguments.output)
+
+
+def _show_plan(observation: Observation, stage: Stage, *, output: str) -> int:
+    from dpu_agent.output.console import plan_text  # noqa: PLC0415 - a successful early stage needs neither
+    from dpu_agent.output.documents import plan_document  # noqa: PLC0415
+
     document = plan_document(Pipeline(stage).plan(observation), observation, stage=stage)
-    show(document, output=arguments.output, text=plan_text)
+    show(document, output=output, text=plan_text)
     return exit_code(document)
 
 
@@ -60,14 +66,21 @@ def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline
         # The late stage does the rest, and the network cannot start until this command exits.
         console.show("The eswitches and udev rules are as configured.")
         return 0
+    _show_result(result, verdict, as_json=as_json, quiet=progress.quiet)
+    return code(result, verdict)
+
+
+def _show_result(result: "Result", verdict: DpuVerdict, *, as_json: bool, quiet: bool) -> None:
+    from dpu_agent.output.console import status_text  # noqa: PLC0415 - a successful early stage needs neither
+    from dpu_agent.output.documents import status_document, step_document  # noqa: PLC0415
+
     status = status_document(result.plan, result.observation, verdict, result.failures)
     if as_json:
         done = [step_document(step) for step in result.done]
         console.show_json({**status, "kind": "Result", "done": done})
     else:
-        console.show_document("" if progress.quiet else "\n")
+        console.show_document("" if quiet else "\n")
         console.show_document(status_text({**status, "source": "apply"}))
-    return code(result, verdict)
 
 
 def code(result: "Result", verdict: DpuVerdict) -> int:

@@ -7,8 +7,8 @@ import argparse
 import functools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from dpu_agent import config
 from dpu_agent.machine import Machine
@@ -21,8 +21,7 @@ from dpu_agent.plan.verdict import verdict
 from dpu_shared.errors import UserError
 
 
-@dataclass(frozen=True, slots=True)
-class Pipeline:
+class Pipeline(NamedTuple):
     """The real implementation of `executor.Pipeline` for one stage."""
 
     stage: Stage = Stage.LATE

@@ -1,8 +1,8 @@
 """Runs `udevadm` and `systemctl`, the two tools for which the agent has no direct API."""
 
 import errno
-from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from dpu_agent.machine import MachineError
 from dpu_agent.paths import command_prefix
@@ -10,8 +10,7 @@ from dpu_agent.paths import command_prefix
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-@dataclass(frozen=True, slots=True)
-class Commands:
+class Commands(NamedTuple):
     """Runs commands in the machine's root file system, with a timeout.
 
     Args:

@@ -90,12 +90,13 @@ class MachineUdev:
         self._commands.run("udevadm", "trigger", "--action=add", where, seconds=TRIGGER_SECONDS, hint=_REMEDY)
         self._commands.run("udevadm", "settle", "--timeout=50", seconds=TRIGGER_SECONDS, hint=_REMEDY)
 
-    def settle(self) -> None:
+    def settle(self, seconds: float | None = None) -> None:
+        limit = SETTLE_SECONDS if seconds is None else seconds
         began = time.monotonic()
         while (self._paths.run / "udev/queue").exists():  # exists while events are queued
             waited = time.monotonic() - began
-            if waited > SETTLE_SECONDS:
-                raise MachineError(f"udev has not handled all events within {SETTLE_SECONDS:g} s.", _REMEDY)
+            if waited > limit:
+                raise MachineError(f"udev has not handled all events within {limit:g} s.", _REMEDY)
             # Poll less often as the wait grows: at boot, this process has priority over the udev that it waits for.
             time.sleep(min(0.02 + waited / 10, 0.5))
 

@@ -5,9 +5,9 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from dpu_agent import config
 from dpu_agent.apply import Observer
@@ -47,8 +47,7 @@ class WaitObserver(Observer, Protocol):
         ...
 
 
-@dataclass(frozen=True, slots=True)
-class Result:
+class Result(NamedTuple):
     """The result of `apply_once`."""
 
     observation: Observation

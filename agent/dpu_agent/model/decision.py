@@ -2,6 +2,7 @@
 
 import enum
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import Step
@@ -74,8 +75,7 @@ class Failure:
     attempts: int = 1
 
 
-@dataclass(frozen=True, slots=True)
-class Outcome:
+class Outcome(NamedTuple):
     """The result of executing a plan: the verified steps, and the failure if there was one."""
 
     done: tuple[Step, ...] = ()

@@ -105,7 +105,7 @@ class Netdev:
     carries_host: bool = False
     """Whether the DPU's own traffic depends on it, through a global address or a default route.
 
-    It is observed only while a mode change or a rename may be needed.
+    It is observed only while a mode change or a rename may be needed, and at boot only if a PCI netdev is up.
     """
     unmanaged: bool = False
     """Whether udev marks it as unmanaged by NetworkManager (`NM_UNMANAGED=1`)."""

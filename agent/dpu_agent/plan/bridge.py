@@ -1,7 +1,7 @@
 """The current state of the bridge: its uplink, the matching host PF representor, and where that is attached."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from typing import NamedTuple
 
 from dpu_agent.model.observation import (
     OWNER,
@@ -23,8 +23,7 @@ _IN_DATAPATH = "(File exists)"
 """The end of ovs-vswitchd's error for a netdev that is already in the datapath (dev.c, __netdev_upper_dev_link)."""
 
 
-@dataclass(frozen=True, slots=True)
-class Uplink:
+class Uplink(NamedTuple):
     """A bridge's link to the physical network: a port of the card, a bond of both ports, or a VLAN on either."""
 
     name: str
@@ -33,8 +32,7 @@ class Uplink:
     netdev: Netdev | None
 
 
-@dataclass(frozen=True, slots=True)
-class PortLocation:
+class PortLocation(NamedTuple):
     """Where a netdev is attached in Open vSwitch: its bridge, port and interface."""
 
     bridge: str
@@ -60,8 +58,7 @@ class PortLocation:
         return self.interface.error.endswith(_IN_DATAPATH)
 
 
-@dataclass(frozen=True, slots=True)
-class BridgeState:
+class BridgeState(NamedTuple):
     """The configured bridge, and everything that determines whether the host PF's representor can be added to it.
 
     Later fields depend on earlier ones, and are None or empty unless there is exactly one uplink and one host PF.

@@ -6,7 +6,8 @@ it for the PCI function. Netdev names are never used, because udev rules, kernel
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
+from typing import NamedTuple
 
 from dpu_agent.model.observation import (
     EswitchMode,
@@ -28,8 +29,7 @@ _VPORT = 0xFFFF
 _NO_MAC = "00:00:00:00:00:00"
 
 
-@dataclass(frozen=True, slots=True)
-class Representor:
+class Representor(NamedTuple):
     """A port that represents one of the host's functions, and its netdev."""
 
     port: Port

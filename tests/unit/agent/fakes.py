@@ -151,7 +151,7 @@ class _Face:
     def trigger(self, netdev):
         self._part.act(TriggerUdev(netdev))
 
-    def settle(self):
+    def settle(self, _seconds=None):
         if self._part.queued:
             raise self._part.queued
 

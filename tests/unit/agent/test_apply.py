@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from dpu_agent.apply import execute
+from dpu_agent.apply import execute, perform
 from dpu_agent.model.decision import DpuProblem, Outcome
 from dpu_agent.model.observation import EswitchMode, Ovs, Unseen
 from dpu_agent.model.reasons import Reason
@@ -318,6 +318,13 @@ def test_each_action_calls_the_right_interface():
         seen |= {step.name for step in outcome.done}
     assert {"SetOffload", "RestartVswitchd", "AddPort"} <= seen
     assert verdict(plan(part.world)).ready
+
+
+def test_busy_udev_after_a_mode_change_is_not_an_error():
+    part = Part(w.early_boot())
+    part.before = lambda _: setattr(part, "queued", BUSY)
+    perform(SetSwitchdev(w.F0), part.machine())
+    assert (part.calls, part.queued) == ([SetSwitchdev(w.F0)], BUSY)
 
 
 def test_udev_settles_before_mode_change():

@@ -201,6 +201,15 @@ def test_dry_run_imports_nothing_heavy(tmp_path):
     assert done.stderr.splitlines()[-1] == "[]"
 
 
+def test_early_stage_does_not_load_documents_or_telemetry():
+    code = (
+        "import sys, dpu_agent.cli, dpu_agent.commands.apply, dpu_agent.loop.once\n"
+        "print([n for n in sys.modules if n.startswith(('dpu_agent.output', 'dpu_agent.model.telemetry'))])"
+    )
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
+    assert done.stdout == "[]\n"
+
+
 def test_cli_module_has_minimal_imports():
     code = (
         "import sys\nimport dpu_agent.cli\n"

@@ -419,6 +419,25 @@ def test_own_traffic_is_found_before_a_mode_change_or_rename(monkeypatch, mode, 
     assert [each.what for each in scene.observe().unseen] == ["links"] * needed
 
 
+@pytest.mark.parametrize("up", [True, False])
+def test_routes_are_read_at_boot_only_if_a_link_of_the_card_is_up(monkeypatch, up):
+    scene = Scene()
+    scene.links.used = frozenset({"p0"})
+    monkeypatch.setattr(scene.devlink, "mode", lambda _: EswitchMode.LEGACY)
+    netdevs = (Netdev("lo", 1, up=True), Netdev("p0", 3, function=PF0, up=up))
+    monkeypatch.setattr(scene.sysfs, "netdevs", lambda: netdevs)
+    assert [each.carries_host for each in scene.observe(at_boot=True).netdevs] == [False, up]
+    assert ("carrying" in scene.links.queries) is up
+
+
+@pytest.mark.parametrize("mode", [EswitchMode.LEGACY, EswitchMode.NONE])
+def test_ports_are_not_listed_at_boot_before_the_mode_change(monkeypatch, mode):
+    scene = Scene()
+    monkeypatch.setattr(scene.devlink, "mode", lambda _: mode)
+    assert scene.observe(at_boot=True).functions[0].ports == ()
+    assert scene.observe().functions[0].ports == PORTS
+
+
 def test_lag_state_is_read_only_for_a_bond(monkeypatch):
     scene = Scene()
     assert [each.lag for each in scene.observe().functions] == ["", ""]

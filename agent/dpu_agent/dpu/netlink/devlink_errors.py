@@ -7,7 +7,7 @@ its errno is used.
 import errno as errnos
 import itertools
 import os
-from dataclasses import dataclass
+from typing import NamedTuple
 
 from pyroute2 import NetlinkError
 
@@ -15,8 +15,7 @@ from dpu_agent.dpu.netlink.channel import kernel_message
 from dpu_agent.machine import MachineError
 
 
-@dataclass(frozen=True, slots=True)
-class KnownError:
+class KnownError(NamedTuple):
     """A known error: its errno, a distinctive part of its message, and how to handle it.
 
     The message is more reliable than the errno, which varies between kernels or is passed up from a lower layer.

@@ -2,8 +2,7 @@
 
 import socket
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from pyroute2 import IPRoute, NetlinkError
 from pyroute2.netlink import nlmsg, rtnl
@@ -35,8 +34,7 @@ class _QdiscMessage(nlmsg):  # type: ignore[misc]
     nla_map = ((13, "TCA_INGRESS_BLOCK", "uint32"),)
 
 
-@dataclass(frozen=True, slots=True)
-class NetworkLink:
+class NetworkLink(NamedTuple):
     """A link, with the indexes of its parent and its master."""
 
     name: str

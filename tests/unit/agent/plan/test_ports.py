@@ -196,7 +196,7 @@ def test_expected_names_cover_both_rule_sets():
 )
 def test_custom_name_is_accepted(name, right):
     (one, *_) = representors(healthy())
-    assert has_acceptable_name(replace(one, netdev=replace(one.netdev, name=name))) is right
+    assert has_acceptable_name(one._replace(netdev=replace(one.netdev, name=name))) is right
 
 
 @pytest.mark.parametrize("rules", list(Rules))
@@ -210,7 +210,7 @@ def test_rules_apply_if_present_or_installable(rules):
 def test_rules_ignore_unknown_port_names(port_name):
     (one, *_) = representors(healthy())
     assert rules_apply(healthy(), one)
-    assert not rules_apply(healthy(), replace(one, netdev=replace(one.netdev, phys_port_name=port_name)))
+    assert not rules_apply(healthy(), one._replace(netdev=replace(one.netdev, phys_port_name=port_name)))
 
 
 def test_representor_is_in_use_if_up_or_attached():
