@@ -143,12 +143,14 @@ class Rollout:
 
     async def _start(self, transition: Transition, clusters: Observer, seen: Observation) -> bool:
         """Start a host if its checks pass, and return whether they did."""
-        placement = Placement(seen, [transition.name], await clusters.inventory.read(partial=False), self._accepted)
+        # In a large tenant the forecast takes seconds, so it is left out until the host no longer has to wait.
+        hosts = [] if transition.lines else [transition.name]
+        placement = Placement(seen, hosts, await clusters.inventory.read(partial=False), self._accepted)
         await transition.check(clusters, seen, placement)
         if transition.failure:
             return False
         transition.lines = transition.messages(Result.PENDING)
-        if transition.lines:
+        if transition.lines or not hosts:
             return False
         if transition.verifies and transition.phases:
             await self._verifications.require(transition, clusters)

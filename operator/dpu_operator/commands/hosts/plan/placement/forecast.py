@@ -45,7 +45,7 @@ class Risk:
 
 def forecast(seen: Observation, hosts: Collection[str], inventory: Inventory) -> list[Risk]:
     """Return the risks of handing over all of these hosts, or of taking them back if `seen` has no infra cluster."""
-    return list(_Forecast(seen, hosts, inventory).risks())
+    return list(_Forecast(seen, hosts, inventory).risks()) if hosts else []
 
 
 class _Forecast:

@@ -53,8 +53,8 @@ class Scheduler:
     def obstacles(self, replica: Replica) -> Mapping[str, str]:
         """Return for each node what keeps the replica off even if the node is empty, or an empty string."""
         volumes, spec = list(self._volumes(replica.pod)), replica.pod["spec"]
-        fields = [spec.get(name) for name in ("nodeName", "nodeSelector", "affinity", "tolerations")]
-        key = json.dumps([fields, replica.requests, volumes])
+        fields = [spec.get(name) for name in ("nodeName", "nodeSelector", "tolerations")]
+        key = json.dumps([fields, dig(spec, "affinity", "nodeAffinity"), replica.requests, volumes])
         if key not in self._obstacles:
             self._obstacles[key] = {name: next(self._exclude(replica, volumes, name), "") for name in self.nodes}
         return self._obstacles[key]
