@@ -18,9 +18,10 @@ def matches(selector: Obj | None, labels: Mapping[str, str]) -> bool:
 
 def matches_node(selector: Obj | None, node: Obj) -> bool:
     """Return whether a NodeSelector matches. A missing one matches every node, and an empty term none."""
+    labels = labels_of(node)
     return selector is None or any(
         any(term.values())
-        and matches(term, labels_of(node))
+        and all(_satisfies(each, labels) or _compares(each, labels) for each in list_at(term, "matchExpressions"))
         and all(_satisfies(each, {"metadata.name": name_of(node)}) for each in list_at(term, "matchFields"))
         for term in list_at(selector, "nodeSelectorTerms")
     )
@@ -51,7 +52,13 @@ def _satisfies(expression: Obj, labels: Mapping[str, str]) -> bool:
             return key in labels
         case "DoesNotExist":
             return key not in labels
-        case "Gt" | "Lt" as operator if values and all(map(_INTEGER.fullmatch, (labels.get(key, ""), values[0]))):
-            difference = int(labels[key]) - int(values[0])
-            return difference > 0 if operator == "Gt" else difference < 0
     return False
+
+
+def _compares(expression: Obj, labels: Mapping[str, str]) -> bool:
+    """Evaluate `Gt` and `Lt`, which only node selectors have."""
+    numbers = [labels.get(expression.get("key", ""), ""), *list_at(expression, "values")]
+    if len(numbers) != 2 or not all(map(_INTEGER.fullmatch, numbers)):
+        return False
+    value, bound = map(int, numbers)
+    return {"Gt": value > bound, "Lt": value < bound}.get(text_at(expression, "operator"), False)

@@ -9,8 +9,8 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.selectors import matches
 from dpu_operator.observe.once import listed
-from dpu_operator.plan.delivery.pool_state import selects, selects_something
 
 
 async def find_suspects(tenant: Cluster, space: str, failed: Collection[str]) -> dict[str, list[str]]:
@@ -65,4 +65,4 @@ def _may_deny(policy: Obj, namespace: Obj, pods: Collection[Obj]) -> bool:
 
 
 def _matches(selector: Obj | None, obj: Obj) -> bool:
-    return not selects_something(selector) or selects(selector, labels_of(obj))
+    return matches(selector or {}, labels_of(obj))

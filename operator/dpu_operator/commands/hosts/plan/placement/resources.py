@@ -21,10 +21,14 @@ _FACTORS = {
 }
 
 
+def parse_quantity(quantity: object) -> int:
+    """Return a quantity such as `100m` or `64Mi` in thousandths, or 0 if it is not valid."""
+    found = _QUANTITY.fullmatch(str(quantity))
+    return math.ceil(Fraction(found[1]) * _FACTORS[found[2]] * ONE) if found else 0
+
+
 def amounts(quantities: Obj) -> Amounts:
-    """Parse a ResourceList. Values that are not valid quantities are left out."""
-    found = ((name, _QUANTITY.fullmatch(str(value))) for name, value in quantities.items())
-    return Counter({name: math.ceil(Fraction(each[1]) * _FACTORS[each[2]] * ONE) for name, each in found if each})
+    return Counter({name: parse_quantity(value) for name, value in quantities.items()})
 
 
 def requests(pod: Obj) -> Amounts:
