@@ -14,6 +14,7 @@ from dpu_operator.commands.common.arguments import (
     non_empty,
     number,
 )
+from dpu_operator.commands.hosts.verify.arguments import label
 
 _EPILOG = """\
 The command reads both clusters to find which tenant node is the host of which DPU, and the port and virtual functions
@@ -92,6 +93,10 @@ def add(commands: Commands) -> None:
         "and for one whose verification has failed or was interrupted",
     )  # fmt: skip
     command.add_argument(
+        "--verify-label", metavar="KEY=VALUE", type=label, action="append", default=[],
+        help="a label for the objects of the verification, if a policy requires one; can be repeated",
+    )  # fmt: skip
+    command.add_argument(
         "--allow-stranded", metavar="WORKLOAD", nargs="+", type=_stranded, action="extend", default=[],
         help="go on although these workloads, such as shop/statefulset/db, are left Pending or without a\n"
         "network; `all` accepts that for every workload",
@@ -162,6 +167,8 @@ def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[
         yield "--workload only prints a command: do not combine it with another action, such as --apply"
     if arguments.verify is not None and arguments.hand_over is None:
         yield "--verify and --no-verify are for --hand-over"
+    if arguments.verify_label and arguments.hand_over is None:
+        yield "--verify-label is for --hand-over"
     if arguments.allow_stranded and not moves_hosts:
         yield "--allow-stranded is for --hand-over and --take-back"
     if arguments.undo and not arguments.workload:

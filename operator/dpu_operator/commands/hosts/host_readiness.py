@@ -57,7 +57,9 @@ async def _with_permissions(
     if reading.access is None:
         return infra, ""
     try:
-        return dataclasses.replace(infra, dpu_permissions=await dpu_permissions.read(reading.access, needed)), ""
+        return dataclasses.replace(
+            infra, dpu_permissions=await dpu_permissions.read(reading.access.with_retries(), needed)
+        ), ""
     except ClusterError as error:
         return infra, f"Its server {reading.access.host} does not respond: {error}."
 

@@ -37,7 +37,11 @@ def main(arguments: argparse.Namespace) -> int:
     transitions = asyncio.run(_check(connect, arguments, verify=verify))
     max_unavailable = arguments.max_unavailable or 1
     rollout = Rollout(
-        transitions, max_unavailable=max_unavailable, timeout=arguments.timeout, accepted=arguments.allow_stranded
+        transitions,
+        max_unavailable=max_unavailable,
+        timeout=arguments.timeout,
+        accepted=arguments.allow_stranded,
+        verify_labels=dict(arguments.verify_label),
     )
     if arguments.dry_run:
         output.dry_run(transitions)

@@ -7,7 +7,7 @@ rollout. Each observation then costs a few small requests, and two more for each
 import dataclasses
 import datetime as dt
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from contextlib import AbstractAsyncContextManager, aclosing
 
 from dpu_operator.commands.common import snapshot
@@ -104,11 +104,11 @@ class Observer:
             infra, readiness = await host_readiness.observe(self._infra, self.tenant, dpu.infra, host, inventory)
         return dataclasses.replace(dpu, infra=infra), readiness
 
-    async def verify(self, seen: Observation, host: str) -> list[Line]:
+    async def verify(self, seen: Observation, host: str, labels: Mapping[str, str]) -> list[Line]:
         """Send real traffic from a host that has been handed over, and return one line per check."""
         if self._infra is None or seen.infra is None:
             raise TypeError("a verification needs the infra cluster")
-        return await Verifier(self._infra, self.tenant, seen.infra, seen.side.tenant).verify(host)
+        return await Verifier(self._infra, self.tenant, seen.infra, seen.side.tenant, labels=labels).verify(host)
 
     async def matching(self, selector: str) -> set[str]:
         """Return the names of the tenant's Nodes that match a label selector."""

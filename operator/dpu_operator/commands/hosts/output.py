@@ -99,6 +99,7 @@ class Output:
         if arguments.timeout:
             words.append(f"--timeout={math.ceil(arguments.timeout)}s")
         words += [shlex.quote(f"--allow-stranded={each}") for each in arguments.allow_stranded]
+        words += [f"--verify-label={key}={value}" for key, value in arguments.verify_label]
         if arguments.verify is not None:
             words.append("--verify" if arguments.verify else "--no-verify")
         return words

@@ -7,7 +7,7 @@ MachineConfigPool. After a failure no further host starts, but those under way f
 
 import asyncio
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from dpu_operator.commands.common.infra_cluster import ClusterUnreachableError, LoginError
 from dpu_operator.commands.hosts.observer import Observer
@@ -33,6 +33,7 @@ class Rollout:
         max_unavailable: how many may be in progress at once, after the first has finished.
         timeout: seconds for each host, from when it starts or no longer waits for other hosts of this command.
         accepted: the workloads that may be left without a node.
+        verify_labels: for the objects that a verification creates.
 
     """
 
@@ -43,8 +44,9 @@ class Rollout:
         max_unavailable: int,
         timeout: float | None,
         accepted: Collection[str],
+        verify_labels: Mapping[str, str],
     ) -> None:
-        self._verifications = Verifications()
+        self._verifications = Verifications(verify_labels)
         self.transitions = transitions
         self.first_failure = next((each.failure for each in transitions if each.failure), None)
         self._max_unavailable = max_unavailable

@@ -1,6 +1,7 @@
 """Verifies each host of a rollout with real traffic, in the background, while the host is still cordoned."""
 
 import asyncio
+from collections.abc import Mapping
 
 from dpu_operator.commands.common.infra_cluster import ClusterUnreachableError, user_errors
 from dpu_operator.commands.hosts.observer import Observer
@@ -19,7 +20,8 @@ _ADVICE = "The host stays cordoned. Fix the cause and run this again, add --no-v
 class Verifications:
     """The running verifications of one rollout."""
 
-    def __init__(self) -> None:
+    def __init__(self, labels: Mapping[str, str]) -> None:
+        self._labels = labels
         self._tasks: dict[str, asyncio.Task[list[Line]]] = {}
 
     async def require(self, transition: Transition, clusters: Observer) -> None:
@@ -35,7 +37,9 @@ class Verifications:
         """
         task = self._tasks.get(transition.name)
         if task is None:
-            task = self._tasks[transition.name] = asyncio.create_task(clusters.verify(seen, transition.name))
+            task = self._tasks[transition.name] = asyncio.create_task(
+                clusters.verify(seen, transition.name, self._labels)
+            )
         if not task.done():
             transition.lines = [f"Verifying {transition.name} with real traffic."]
             return

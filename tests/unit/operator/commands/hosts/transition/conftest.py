@@ -34,6 +34,7 @@ class Command:
         """Called before each observation."""
         self.max_idle = 6
         """The number of observations without a change at which Ctrl-C is pressed."""
+        self.verify_labels = None
         self.verified = []
         """The hosts whose verification has started, in that order."""
         self.traffic = lambda host: []
@@ -79,7 +80,8 @@ class Command:
         signal.raise_signal(signal.SIGINT)
         self._interrupted = True
 
-    async def verify(self, seen, host):
+    async def verify(self, seen, host, labels):
+        self.verify_labels = labels
         self.verified.append(host)
         lines = self.traffic(host)
         return lines if isinstance(lines, list) else await lines

@@ -134,3 +134,10 @@ def test_host_that_0_2_0_left_unverified_is_cordoned_if_it_fails(world, command,
     command.hand_over()
     world.assert_served(cordoned=cordoned)
     assert world.reboots == ["dpu-host"]
+
+
+def test_labels_reach_the_verification_and_the_command_to_continue(world, command):
+    command.traffic = lambda host: DEAD_NODE_PORT
+    options = ("--timeout=60s", "--allow-stranded=all", "--verify-label=team=network")
+    assert " ".join(options) in command(*ALL, *options, code=3).err
+    assert command.verify_labels == {"team": "network"}
