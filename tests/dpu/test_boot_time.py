@@ -19,6 +19,5 @@ def test_faulty_unused_port_delays_the_host_only_briefly(results):
     assert results["unused_port_seconds"] == "met"
 
 
-@pytest.mark.xfail(strict=False, reason="The bound is missed narrowly; see docs/performance.md.")
 def test_early_stage_costs_little_more_than_its_imports(results):
     assert results["early_ratio"] == "met"
