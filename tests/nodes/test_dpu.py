@@ -2,6 +2,7 @@
 
 import shlex
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
 
@@ -110,9 +111,14 @@ def test_drain_waits_until_the_host_is_empty(site, workload):
         assert host_is_cordoned(site)
         site.wait(lambda: "Succeeded" in {pod["status"]["phase"] for pod in site.pods(GATE)}, "the gate to exit")
         assert not drain.done(), "the finalizer keeps a gate that has exited"
+        version = site.infra.request("GET", site.infra.resource("v1/Pod").path(SPACE))["metadata"]["resourceVersion"]
         site.shell.run(f"{tenant} delete poddisruptionbudget web")
+        # kubectl polls once a second, which would hide a gate that opens while the kubelet still cleans up.
+        with closing(site.infra.watch("v1/Pod", SPACE, since=version, fields=f"spec.nodeName={DPU}")) as events:
+            assert any(event["type"] == "DELETED" for event in events)
+        left = site.tenant.list("v1/Pod", "default", fields=f"spec.nodeName={HOST}")
+        assert [(name_of(pod), pod["status"]["phase"]) for pod in left] == []
         drain.result()
-    assert HOST not in {pod["spec"].get("nodeName") for pod in site.tenant.list("v1/Pod", "default")}
     site.wait(lambda: running_on(site) == ["worker-0"], "the workload to run on the other node")
     site.shell.run(f"kubectl uncordon {DPU}")
     site.wait(lambda: not host_is_cordoned(site), "the host to be uncordoned")
