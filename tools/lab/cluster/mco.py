@@ -129,7 +129,7 @@ class MachineConfigOperator:
         self._watcher.close()
         for informer in self._informers:
             informer.join()
-        self._thread.join(5)
+        self._thread.join()
         self._client.close()
         self._watcher.close()
 

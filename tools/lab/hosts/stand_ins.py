@@ -49,7 +49,7 @@ class StandIns:
             watcher.close()
         for informer in self._informers:
             informer.join()
-        self._thread.join(5)
+        self._thread.join()
         self._tenant.close()
         self._infra.close()
         self._mco.stop()
