@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.model import Inventory
-from dpu_operator.commands.hosts.plan.placement.replicas import CONTROLLERS
+from dpu_operator.commands.hosts.plan.placement.replicas import CONTROLLERS, NAMESPACE_SELECTORS
 from dpu_operator.commands.hosts.plan.virtual_functions import NETWORK
 from dpu_operator.commands.hosts.watched_list import WatchedList
 from dpu_operator.kinds import (
@@ -71,9 +71,7 @@ def _only(obj: Obj, *keys: str) -> Obj:
 
 def _head(obj: Obj) -> Obj:
     meta = _only(map_at(obj, "metadata"), "name", "namespace", "labels", "ownerReferences", "deletionTimestamp")
-    annotations = _only(
-        map_at(obj, "metadata", "annotations"), NETWORK, MIRROR_ANNOTATION, networks.MULTICAST_ANNOTATION
-    )
+    annotations = _only(map_at(obj, "metadata", "annotations"), *_ANNOTATIONS)
     return _only(obj, "kind") | {"metadata": meta | {"annotations": annotations}}
 
 
@@ -95,6 +93,7 @@ def _storage(obj: Obj) -> Obj:
     return _head(obj) | {"spec": _only(map_at(obj, "spec"), "volumeName", "nodeAffinity")}
 
 
+_ANNOTATIONS = (NETWORK, MIRROR_ANNOTATION, networks.MULTICAST_ANNOTATION, *NAMESPACE_SELECTORS)
 _SCHEDULING_FIELDS = (
     "nodeName", "nodeSelector", "affinity", "tolerations", "topologySpreadConstraints", "hostNetwork", "overhead",
     "resources",

@@ -179,7 +179,7 @@ class Transition:
             return False
         self._replacement_deadline = self._replacement_deadline or time.monotonic() + REPLACEMENT_TIMEOUT
         if time.monotonic() >= self._replacement_deadline:
-            lines = [f"{name} was evicted and does not run again. {detail}" for name, detail in details.items()]
+            lines = [f"{name} lacks a replica after its eviction. {detail}" for name, detail in details.items()]
             advice = f"Fix the cause and run this again, or add --allow-stranded {' '.join(map(quoted, pending))}."
             self.fail(Failure(REJECTED, (*lines, advice)))
         return False

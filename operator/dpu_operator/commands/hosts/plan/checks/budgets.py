@@ -16,7 +16,7 @@ from dpu_operator.plan.maintenance.pods import is_terminating
 
 
 def findings(pods: Sequence[Obj], lost: Sequence[Obj], inventory: Inventory) -> Iterator[Finding]:
-    """Check the budgets of one host's pods. `lost` are the pods of all selected hosts that will not be replaced."""
+    """Check the budgets of one host's pods. `lost` are the pods of any host that have no node during this drain."""
     guarded = [pod for pod in pods if text_at(pod, "status", "phase") != "Pending" and not is_terminating(pod)]
     budgets_of = defaultdict(list)
     for budget in inventory.all(DISRUPTION_BUDGET):

@@ -31,15 +31,19 @@ class Placement:
     def __init__(
         self, seen: Observation, hosts: Collection[str], inventory: Inventory, accepted: Collection[str]
     ) -> None:
-        self.inventory = inventory
-        self._seen, self._hosts, self._accepted = seen, hosts, accepted
+        self.hosts, self.inventory = hosts, inventory
+        self._seen, self._accepted = seen, accepted
 
     def checks(self, host: HostState) -> list[Check]:
         # Missing input must not block a take-back, which may be the only way to repair the host.
         severity = failed if self._seen.infra else warning
         pods = workloads.workload_pods(host)
         places = unread(self.inventory, INPUTS, severity) or [*self._places(host), *_unknown_ties(pods)]
-        lost = [each.pod for each in self._risks if each.pod and each.harm in (Harm.STRANDED, Harm.REDUCED)]
+        lost = [
+            each.pod
+            for each in self._risks
+            if each.pod and (each.harm is not Harm.INTERRUPTED or each.host == host.name)
+        ]
         blocked = unread(self.inventory, [DISRUPTION_BUDGET], severity) or budgets.findings(pods, lost, self.inventory)
         return [
             *check("workloads", places, "Each has a node on which it can run afterwards."),
@@ -48,7 +52,7 @@ class Placement:
 
     @cached_property
     def _risks(self) -> list[Risk]:
-        return forecast(self._seen, self._hosts, self.inventory)
+        return forecast(self._seen, self.hosts, self.inventory)
 
     def _places(self, host: HostState) -> Iterator[Finding]:
         groups = defaultdict(list)
@@ -79,7 +83,7 @@ def _describe(risks: Sequence[Risk]) -> str:
     first, pods = risks[0], [each.pod for each in risks if each.pod]
     subject = first.workload + (f" ({workloads.list_pods(pods)})" if pods else "")
     if first.harm is Harm.INTERRUPTED:
-        return f"{subject} can run only on {first.host}, and is down until that host is back."
+        return f"{subject} has no node while {first.host} reboots, and is down until that host is back."
     if first.harm is Harm.MISPLACED:
         own = "" if first.replica.works_on_hosts else " Or keep it off hosts with a node affinity."
         return (

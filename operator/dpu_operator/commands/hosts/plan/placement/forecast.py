@@ -1,7 +1,7 @@
 """Finds the workloads that the transitions of the selected hosts would harm."""
 
 import enum
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from dpu_operator.commands.hosts.model import Inventory
@@ -9,7 +9,7 @@ from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.placement import resources
 from dpu_operator.commands.hosts.plan.placement.replicas import CONTROLLERS, FUNCTION, Replica, Replicas, workload_name
 from dpu_operator.commands.hosts.plan.placement.scheduler import Scheduler, required_terms
-from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, TAINT, daemon_set_of, network_label
+from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, TAINT, network_label
 from dpu_operator.commands.hosts.plan.workloads import has_pod_network
 from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, NAMESPACE, POD, STATEFUL_SET, VOLUME, VOLUME_CLAIM, Obj
 from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
@@ -26,7 +26,7 @@ INPUTS = (POD, NAMESPACE, VOLUME, VOLUME_CLAIM, *CONTROLLERS.values())
 class Harm(enum.Enum):
     STRANDED = "a pod can never run again, or none of the workload's pods finds room"
     REDUCED = "a pod finds no room, but others of the workload run"
-    INTERRUPTED = "a pod can only return to its own host"
+    INTERRUPTED = "a pod has no node until its own host is back"
     MISPLACED = "a new pod may be scheduled to a node where it gets no network"
 
 
@@ -44,16 +44,17 @@ class Risk:
 
 
 def forecast(seen: Observation, hosts: Collection[str], inventory: Inventory) -> list[Risk]:
-    """Return the risks of handing over all of these hosts, or of taking them back if `seen` has no infra cluster."""
+    """Return the risks of handing over these hosts in this order, or of taking them back if `seen` has no infra."""
     return list(_Forecast(seen, hosts, inventory).risks()) if hosts else []
 
 
 class _Forecast:
     def __init__(self, seen: Observation, hosts: Collection[str], inventory: Inventory) -> None:
-        self._hosts, self._inventory, self._hands_over = dict.fromkeys(hosts), inventory, seen.infra is not None
+        self._hosts = {name: position for position, name in enumerate(hosts)}
+        self._inventory, self._hands_over = inventory, seen.infra is not None
         self._label = network_label(seen.side.tenant)[0]
         self._replicas = Replicas(seen.side, inventory)
-        self._before = Scheduler(seen.nodes, inventory)
+        self._before = Scheduler({name: _in_service(node) for name, node in seen.nodes.items()}, inventory)
         nodes = {name: _afterwards(node, seen, selected=name in self._hosts) for name, node in seen.nodes.items()}
         self._after = Scheduler(nodes, inventory)
 
@@ -83,9 +84,8 @@ class _Forecast:
         return workload_name(obj, self._inventory)
 
     def _evicted(self, pods: Sequence[Obj], running: set[str]) -> Iterator[Risk]:
-        """Place the replacements: first those with the fewest nodes, and last those that follow other pods."""
         queue = [(pod, self._replicas.replacing(pod)) for pod in pods]
-        queue.sort(key=lambda each: (bool(required_terms(each[0], "podAffinity")), len(self._places(each[1][0]))))
+        queue.sort(key=lambda each: self._order(each[1][0]))
         found = []
         for pod, replicas in queue:
             risk = self._place(pod, replicas)
@@ -95,13 +95,25 @@ class _Forecast:
         for risk in filter(None, found):
             yield risk if risk.workload in running else replace(risk, harm=Harm.STRANDED)
 
+    def _order(self, replica: Replica) -> tuple[int, ...]:
+        """Place the replicas with the fewest nodes and the largest requests first, and followers of other pods last."""
+        follows = bool(required_terms(replica.pod, "podAffinity"))
+        return follows, len(self._places(replica)), -replica.requests["memory"], -replica.requests["cpu"]
+
+    def _has_node_during(self, host: str, replica: Replica) -> bool:
+        """Return whether a replica has a node while the host reboots. Only the hosts before it have moved by then."""
+        position = self._hosts[host]
+        moved = any(self._hosts.get(node, -1) < position for node in self._usable(self._after, replica))
+        return moved or any(self._hosts.get(node, -1) > position for node in self._usable(self._before, replica))
+
     def _place(self, pod: Obj, replicas: Sequence[Replica]) -> Risk | None:
         host, workload = pod["spec"]["nodeName"], self._name(pod)
         for replica in replicas:
             places = self._places(replica)
             full = self._after.place(replica, places)
             if places and not full:
-                return Risk(Harm.INTERRUPTED, host, workload, replica, pod) if places == [host] else None
+                runs = any(self._has_node_during(host, each) for each in replicas)
+                return None if runs else Risk(Harm.INTERRUPTED, host, workload, replica, pod)
         harm = Harm.REDUCED if places else Harm.STRANDED
         return Risk(harm, host, workload, replica, pod, self._obstacles(replica) | full)
 
@@ -124,7 +136,7 @@ class _Forecast:
     def _places(self, replica: Replica) -> list[str]:
         return list(self._usable(self._after, replica))
 
-    def _usable(self, scheduler: Scheduler, replica: Replica) -> Iterable[str]:
+    def _usable(self, scheduler: Scheduler, replica: Replica) -> Iterator[str]:
         allowed = (node for node, obstacle in scheduler.obstacles(replica).items() if not obstacle)
         return (node for node in allowed if self._connects(scheduler.nodes[node], replica))
 
@@ -138,7 +150,16 @@ class _Forecast:
 
 def _is_replaced(pod: Obj) -> bool:
     """Return whether a pod gets a successor that needs a place. Other checks cover DaemonSets and unmanaged pods."""
-    return has_pod_network(pod) if is_static(pod) else bool(controller_of(pod)) and not daemon_set_of(pod)
+    if is_static(pod):
+        return has_pod_network(pod)
+    # A pod that another pod owns follows that one, as KubeVirt's pods for hot-plugged volumes do.
+    return controller_of(pod).get("kind") not in (None, DAEMON_SET.kind, POD.kind)
+
+
+def _in_service(node: Obj) -> Obj:
+    """Return a Node without its cordon, and without the taints for its conditions."""
+    taints = [each for each in list_at(node, "spec", "taints") if not each["key"].startswith("node.kubernetes.io/")]
+    return node | {"spec": {"taints": taints}}
 
 
 def _afterwards(node: Obj, seen: Observation, *, selected: bool) -> Obj:
@@ -147,7 +168,7 @@ def _afterwards(node: Obj, seen: Observation, *, selected: bool) -> Obj:
     if not (moves or pool_state.is_updating(node) or is_held(node)):
         return node
     name, labels, allocatable = name_of(node), labels_of(node), map_at(node, "status", "allocatable")
-    taints = [each for each in list_at(node, "spec", "taints") if not each["key"].startswith("node.kubernetes.io/")]
+    taints = _in_service(node)["spec"]["taints"]
     if moves:
         marks = dict([network_label(seen.side.tenant), (POOL_LABEL, ""), (BGP_LABEL, "")])
         labels = {key: value for key, value in labels.items() if key not in marks}

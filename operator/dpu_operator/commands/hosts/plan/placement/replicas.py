@@ -34,6 +34,8 @@ CONTROLLERS = {
     for kind in (DEPLOYMENT, REPLICA_SET, REPLICATION_CONTROLLER, STATEFUL_SET, DAEMON_SET, JOB, CRON_JOB)
 }
 FUNCTION = PREFIX + PODS
+NAMESPACE_SELECTORS = ("openshift.io/node-selector", "scheduler.alpha.kubernetes.io/node-selector")
+"""Annotations of a Namespace with a node selector, such as `a=b,c=d`, that admission adds to its pods."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,12 +89,22 @@ class Replicas:
 
     def of_workload(self, workload: Obj) -> Replica:
         template = map_at(workload, "spec", "template")
-        pod = template | {"metadata": template["metadata"] | {"namespace": workload["metadata"]["namespace"]}}
+        namespace = workload["metadata"]["namespace"]
+        selector = self._namespace_selector(namespace) | map_at(template, "spec", "nodeSelector")
+        pod = {
+            "metadata": template["metadata"] | {"namespace": namespace},
+            "spec": template["spec"] | {"nodeSelector": selector},
+        }
         if workload["kind"] == DAEMON_SET.kind:
             requests = resources.requests(pod)
             works = self._by_daemon_set or not has_pod_network(pod) or FUNCTION in requests
             return Replica(pod, requests, works_on_hosts=works, works_on_workers=True)
         return self._build(pod, template)
+
+    def _namespace_selector(self, namespace: str) -> Obj:
+        annotations = map_at(self._inventory.get(NAMESPACE, "", namespace), "metadata", "annotations")
+        pairs = (pair.partition("=") for name in NAMESPACE_SELECTORS for pair in text_at(annotations, name).split(","))
+        return {key.strip(): value.strip() for key, separator, value in pairs if separator}
 
     def _build(self, pod: Obj, template: Obj) -> Replica:
         node_name, requests = text_at(template, "spec", "nodeName"), resources.requests(pod)

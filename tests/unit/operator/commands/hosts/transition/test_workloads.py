@@ -95,6 +95,17 @@ def label_namespace(world, **labels):
     world.tenant.put(obj(NAMESPACE, SHOP) | {"metadata": {"name": SHOP, "labels": labels}})
 
 
+def pin_namespace(world):
+    metadata = {"name": SHOP, "annotations": {"openshift.io/node-selector": f"{HOSTNAME}={HOST}"}}
+    world.tenant.put(obj(NAMESPACE, SHOP) | {"metadata": metadata})
+
+
+def tight_fit(world):
+    offer(world, HOSTS, "cpu")
+    for name, cpu in zip("abcd", ("300m", "300m", "600m", "600m"), strict=True):
+        world.tenant.put(pod(name, containers=[{"resources": {"requests": {"cpu": cpu}}}]))
+
+
 FAILED, WARNING = "failed", "warning"
 HOST_PATH = [{"name": "data", "hostPath": {"path": "/var/data"}}]
 FINDINGS = {
@@ -106,6 +117,11 @@ FINDINGS = {
         lambda w: deploy(w, nodeSelector=HERE, tolerations=EVERYTHING), FAILED, "lack of a virtual function"
     ),
     "CronJob": (lambda w: w.tenant.put(workload(CRON_JOB, nodeSelector=HERE)), FAILED, "shop/cronjob/web would"),
+    "CronJob on a cordoned host": (
+        lambda w: (w.spec(HOST, unschedulable=True), w.tenant.put(workload(CRON_JOB, nodeSelector=HERE))),
+        FAILED, "shop/cronjob/web would",
+    ),
+    "namespace's selector": (lambda w: (pin_namespace(w), w.tenant.put(workload(CRON_JOB))), FAILED, "node selector"),
     "DaemonSet": (lambda w: w.tenant.put(workload(DAEMON_SET, nodeSelector=HERE)), FAILED, "shop/daemonset/web would"),
     "device in use elsewhere": (
         lambda w: (
@@ -138,6 +154,8 @@ FINDINGS = {
 }  # fmt: skip
 HARMLESS = {
     "unconstrained": deploy,
+    "tight fit": tight_fit,
+    "pod that follows another": lambda w: w.tenant.put(pod("hp-volume", owner="Pod", nodeSelector=HERE)),
     "room to stay apart": lambda w: deploy(w, HOSTS, affinity=APART),
     "static pod in the host's network": lambda w: static_pod(w, hostNetwork=True),
     "tolerant in the host's network": lambda w: deploy(w, tolerations=EVERYTHING, hostNetwork=True),
@@ -210,6 +228,18 @@ def test_label_of_the_namespace_decides_about_replacements(world, command):
     assert "by its namespace's label" in command.take_back(code=3).err
     label_namespace(world)
     command.take_back()
+
+
+@pytest.mark.parametrize(("host", "blocks"), [(HOSTS[0], True), (HOSTS[1], False)])
+def test_pods_of_the_first_host_have_no_served_host_yet(world, command, host, blocks):
+    world.set_release("4.23.1")
+    world.prepare()
+    label_namespace(world, **{NAMESPACE_LABEL: ""})
+    deploy(world, [host])
+    world.tenant.put(replica("web-2", host))
+    budget(world, expected=2, desired=1, healthy=2)
+    out = command(*ALL, "--dry-run", code=0).out
+    assert ("is down until" in out, "2 would find no node" in out) == (blocks, blocks)
 
 
 def test_take_back_needs_another_served_host(world, command):
