@@ -36,7 +36,8 @@ def unavailability(node: Obj) -> str:
 
 def is_transient(node: Obj) -> bool:
     """Return whether a node is unavailable, and is expected back without an administrator's help."""
-    return (is_in_transition(node) or pool_state.is_updating(node)) and not pool_state.trouble(node)
+    is_stuck = pool_state.trouble(node) or failed_verification(node)
+    return (is_in_transition(node) or pool_state.is_updating(node)) and not is_stuck
 
 
 def is_broken(node: Obj) -> bool:
@@ -48,20 +49,18 @@ def is_broken(node: Obj) -> bool:
 
 
 def wait_for_update(host: HostState, name: str) -> Iterator[Wait]:
-    """Wait while the machine-config-operator updates a node of the pool, or is about to."""
-    pool = host.pool(name)
-    nodes = [
-        node
-        for node in (host.node, *host.other_nodes)
-        if machine_config.pool_for(labels_of(node), host.side.pools) == name and not is_in_transition(node)
-    ]
-    left, available = list(filter(is_transient, nodes)), [node for node in nodes if not unavailability(node)]
-    is_full = len(nodes) - len(available) - len(left) >= rollout.max_unavailable(pool, len(nodes))[0]
-    if not (is_full or dig(pool, "spec", "paused") or layering.find(host.side, pool).awaits_build):
-        left += [node for node in available if machine_config.is_behind(node, pool, host.side)]
-    if left:
-        names = list_names(sorted(map(name_of, left)))
-        yield Wait(f"MachineConfigPool {name} to finish its update", f"Not updated yet: {names}.")
+    """Wait while the machine-config-operator has further nodes of the pool to update, or uses all of its room."""
+    pool, everything = host.pool(name), (host.node, *host.other_nodes)
+    nodes = [node for node in everything if machine_config.pool_for(labels_of(node), host.side.pools) == name]
+    available = [node for node in nodes if not unavailability(node)]
+    updating = [node for node in nodes if is_transient(node) and not is_in_transition(node)]
+    room = rollout.max_unavailable(pool, len(nodes))[0] - (len(nodes) - len(available))
+    stalled = room + len(updating) <= 0 or dig(pool, "spec", "paused") or layering.find(host.side, pool).awaits_build
+    queued = [] if stalled else [node for node in available if machine_config.is_behind(node, pool, host.side)]
+    if queued or (updating and room <= 0) or host.node in updating:
+        names = list_names(sorted(map(name_of, updating + queued)))
+        advice = "If one does not come back, repair it or raise maxUnavailable."
+        yield Wait(f"MachineConfigPool {name} to finish its update", f"Not updated yet: {names}. {advice}")
 
 
 def wait_for_room(host: HostState, name: str, counted: Sequence[Obj]) -> Iterator[Wait]:
@@ -92,5 +91,6 @@ def wait_to_join(host: HostState, name: str) -> Iterator[Wait]:
         stays = machine_config.pool_for(machine_config.final_labels(node), host.side.pools) == name
         return stays and (has_joined or name_of(node) < host.name)
 
+    yield from machine_config.wait_for_pool(host, name)
     yield from wait_for_update(host, name)
     yield from wait_for_room(host, name, list(filter(is_ahead, competitors(host, name))))

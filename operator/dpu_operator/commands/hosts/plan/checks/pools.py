@@ -1,17 +1,21 @@
 """Checks that a MachineConfigPool can accept a host now, and changes nothing but its network."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from dpu_operator.commands.hosts.plan import layering, machine_config, pool_limit
 from dpu_operator.commands.hosts.plan.checks.result import Finding, failed, pending, warning
 from dpu_operator.commands.hosts.plan.names import POOL
 from dpu_operator.commands.hosts.plan.state import HostState
-from dpu_operator.model.fields import dig, text_at
+from dpu_operator.model.fields import dig, name_of, text_at
+from dpu_operator.plan.health.hosts import failed_verification
 from dpu_operator.plan.nodes.host_label import is_in_transition
 
 
-def findings(host: HostState, name: str) -> Iterator[Finding]:
-    """Check that the pool is rendered, is not paused, and allows one more unavailable node."""
+def findings(host: HostState, name: str, selected: Collection[str]) -> Iterator[Finding]:
+    """Check that the pool is rendered, is not paused, and allows one more unavailable node.
+
+    A `selected` host that has failed its verification is verified again first, so it only makes this one wait.
+    """
     pool = host.pool(name)
     if not pool:
         yield failed(f"The tenant has no MachineConfigPool {name}. Run this command with --apply first.")
@@ -24,12 +28,13 @@ def findings(host: HostState, name: str) -> Iterator[Finding]:
             else:
                 yield pending(wait)
         if not (pool_limit.is_broken(host.node) or is_in_transition(host.node)):
-            yield from _room(host, name)
+            yield from _room(host, name, selected)
 
 
-def _room(host: HostState, name: str) -> Iterator[Finding]:
+def _room(host: HostState, name: str, selected: Collection[str]) -> Iterator[Finding]:
     nodes = pool_limit.competitors(host, name)
-    persistent = [node for node in nodes if not pool_limit.is_transient(node)]
+    retried = {name_of(node) for node in nodes if failed_verification(node)}.intersection(selected)
+    persistent = [node for node in nodes if not pool_limit.is_transient(node) and name_of(node) not in retried]
     if full := next(pool_limit.wait_for_room(host, name, persistent), None):
         yield failed(
             f"MachineConfigPool {name} has no room for another reboot. {full.detail} "

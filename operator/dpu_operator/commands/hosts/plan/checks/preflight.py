@@ -12,10 +12,11 @@ from dpu_operator.commands.hosts.plan.checks.result import Check, Finding, Resul
 from dpu_operator.commands.hosts.plan.compose import HostsPlan
 from dpu_operator.commands.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
 from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu
-from dpu_operator.kinds import NODE, SRIOV_NODE_STATE
+from dpu_operator.kinds import MACHINE_CONFIG, MUTATING_POLICY, NODE, SRIOV_NODE_STATE
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.nodes.host_label import is_in_transition
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import detect
 
@@ -42,7 +43,7 @@ def before_hand_over(
         *check("mapping", dpus.mapping(host, dpu), f"No MAC address contradicts that {dpu.name} sits in {name}."),
         *check("permissions", dpus.access(host, dpu, readiness), f"The DPUs' kubeconfig may act for {name}."),
         *check("host", _machine(host), f"{name} reaches the API server and can be updated."),
-        *check("pool", pools.findings(host, POOL), f"MachineConfigPool {POOL} has room."),
+        *check("pool", pools.findings(host, POOL, placement.hosts), f"MachineConfigPool {POOL} has room."),
         *check("OS", pools.operating_system(host), f"{name} keeps its OS image."),
         *check("link", card.link(host, port), f"{SRIOV_NODE_STATE.kind} {name} reports no fault of {port.name}."),
         *check("address", card.address(host, port, readiness), f"{port.name} has one; no bond or VLAN is reported."),
@@ -68,7 +69,7 @@ def before_take_back(host: HostState, placement: Placement) -> list[Check]:
     if take_back.needs_reboot(host):
         pool = machine_config.own_pool(host)
         found += check("Open vSwitch", _mask(host), "It will start after the reboot.")
-        found += check("pool", pools.findings(host, pool), f"MachineConfigPool {pool} has room.")
+        found += check("pool", pools.findings(host, pool, placement.hosts), f"MachineConfigPool {pool} has room.")
         # Only warnings: a take-back may be the one way to give the host a network again.
         side_effects = map(warning, machine_config.unwanted_changes(host, pool))
         found += check("OS", side_effects, "It loses no layered image, and no paused pool holds back an update.")
@@ -94,7 +95,13 @@ def preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Ite
     else:
         wanted = (each for each in plan.objects if each["kind"] != NODE.kind or name_of(each) == host.name)
         # Each transition updates the list of hosts itself, a moment after it has changed its host's label.
-        if change := next((each for each in changes(wanted, host.side.live) if each.ref != HOSTS_REF), None):
+        needed = [each for each in changes(wanted, host.side.live) if each.ref != HOSTS_REF]
+        if is_in_transition(host.node) and host.has_left_own_network:
+            # It has no pod network until it is finished, which an earlier release's objects allow too.
+            needed = [
+                each for each in needed if not (each.fields and each.ref.kind in (MACHINE_CONFIG, MUTATING_POLICY))
+            ]
+        if change := next(iter(needed), None):
             state = "is out of date" if change.fields else "is missing"
             yield failed(f"{change.ref} {state}. Run this command with --apply first, which shows what it changes.")
 

@@ -6,6 +6,7 @@ from dpu_operator.kinds import DISRUPTION_BUDGET, MACHINE_CONFIG, MACHINE_OS_BUI
 from dpu_operator.model.objects import ref_of
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj
 from tests.unit.operator.commands.hosts.transition.test_checks import findings
+from tests.unit.operator.commands.hosts.transition.test_verified_rollout import DEAD_NODE_PORT
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.hosts import workers
@@ -152,3 +153,38 @@ def test_hosts_that_were_cordoned_beforehand_do_not_block_each_other(world, comm
     for host in HOSTS:
         world.spec(host, unschedulable=True)
     command("--hand-over", "--all", code=0)
+
+
+def test_take_back_keeps_the_network_until_the_image_is_built(world, command):
+    command.hand_over()
+    layer(world, "worker")
+    command.meanwhile = lambda: world.cordoned() and update(world, "worker")
+    assert "to be built" in command.waits("--take-back")
+    world.assert_served(cordoned=True)
+
+
+def test_host_that_failed_its_verification_is_not_waited_for(world, command):
+    command.hand_over()
+    command.traffic = lambda host: DEAD_NODE_PORT
+    command("--hand-over", HOSTS[1], "--verify", code=3)
+    assert "dpu-host-1 is cordoned after a failed verification" in command("--hand-over", HOSTS[2], code=3).err
+    update(world, "dpu-host")
+    command.take_back()
+
+
+def test_node_that_died_in_its_update_only_takes_room(world, command):
+    command("--hand-over", *HOSTS[:2], code=0)
+    world.set_ready(HOSTS[1], "Unknown")
+    world.annotate(HOSTS[1], {mco_rules.STATE: "Working"})
+    assert "raise maxUnavailable" in command.waits("--take-back")
+    world.set_pool("dpu-host", maxUnavailable=2)
+    command.take_back()
+
+
+def test_host_without_a_network_is_finished_with_an_outdated_machine_config(world, command):
+    command.interrupt_after(2)
+    command.hand_over(code=130)
+    world.settle()
+    world.api.patch(mco.CONFIG, "99-dpu-host-no-open-vswitch", {"spec": {"config": {"storage": None}}})
+    command.hand_over()
+    assert "--apply first" in command("--hand-over", HOSTS[1], code=3).err
