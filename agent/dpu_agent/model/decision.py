@@ -62,6 +62,8 @@ class DpuPlan:
     """The steps that would run once the operator drains the host. Empty if `maxDisruption` already allows them all."""
     host_connected: bool = False
     """Whether traffic can pass between the host and the wire. Always false in the early stage."""
+    uplink_port: int | None = None
+    """The number of the card's port whose host PF belongs in the bridge, or None if unknown."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -132,6 +132,7 @@ def node_report(
         time=time,
         version=__version__,
         host_pf_macs=snapshot.plan.host_pf_macs,
+        uplink_port=snapshot.plan.uplink_port,
         uplink_mtu=snapshot.plan.uplink_mtu,
         bridge_mtu=snapshot.plan.bridge_mtu,
         serves=verdict.serves,

@@ -92,6 +92,7 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
         *_mtus(observation, config.bridge),
         _if_drained(once, observation, config),
         is_host_connected(observation, config.bridge, found),
+        _uplink_port(observation, config.bridge),
     )
 
 
@@ -106,6 +107,13 @@ def _excuse_early_stage(observation: Observation, bridge: str) -> Observation:
     uplink = bridge_state(observation, bridge).uplink
     moved = uplink is not None and any(one.address not in early.uplink for one in uplink.functions)
     return replace(observation, early=EarlyStage()) if moved else observation
+
+
+def _uplink_port(observation: Observation, bridge: str) -> int | None:
+    """Return the uplink's PCI function number. Unlike a host PF's own number, it is known in legacy mode too."""
+    uplink = bridge_state(observation, bridge).uplink
+    number = uplink.functions[0].address.rpartition(".")[2] if uplink else ""
+    return int(number) if number.isdecimal() else None
 
 
 def _mtus(observation: Observation, bridge: str) -> tuple[int | None, int | None]:

@@ -145,3 +145,10 @@ def test_infiniband_port_does_not_block_the_other():
     problem = problem_of(plan(whole, Stage.EARLY), "NotEswitchManager")
     assert "InfiniBand" in problem.message
     assert "LINK_TYPE_P1=ETH" in problem.hint
+
+
+def test_port_under_the_bridge_is_reported():
+    unplugged = without_port(legacy(healthy(), F1), "br-ex", "p0")
+    second = with_port(unplugged, "br-ex", foreign_port("p1", 7))
+    worlds = (first_boot(), on_bond(healthy()), on_vlan(healthy()), second, unplugged)
+    assert [plan(each).uplink_port for each in worlds] == [0, 0, 0, 1, None]
