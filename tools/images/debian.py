@@ -17,7 +17,8 @@ STAGES = {"base": BASE, "builder": (*BASE, "coreutils", "dash", "python3-venv")}
 _LEFT_OUT = ("/usr/share/doc/*", "/usr/share/man/*", "/usr/share/locale/*", "/usr/lib/*/gconv/*")
 _HOOK = (
     'chroot "$1" {emulator}/sbin/ldconfig'
-    ' && chroot "$1" {emulator}/usr/bin/python3 -m compileall -q --invalidation-mode unchecked-hash /usr/lib/python3.11'
+    ' && chroot "$1" {emulator}/usr/bin/python3 -m compileall -q -f --invalidation-mode unchecked-hash'
+    " /usr/lib/python3.11"
 )
 
 
