@@ -360,8 +360,8 @@ def test_agent_serves_every_documented_path():
 
 
 def test_documented_numbers_match_the_code():
-    assert (credentials.WARN.days, credentials.SHORT_LIVED_SHARE) == (7, 10)
-    assert "within seven days, or within the last tenth of its life for one that lives less than seventy days" in page(
+    assert (credentials.WARN.days, credentials.SHORT_LIVED_SHARE) == (30, 10)
+    assert "within 30 days, or within the last tenth of its life for one that lives less than 300 days" in page(
         "conditions.md"
     )
     assert waiting.GRACE_PERIOD.total_seconds() == 10 * 60

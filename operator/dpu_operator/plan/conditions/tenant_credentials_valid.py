@@ -21,7 +21,7 @@ from dpu_operator.reasons import Reason
 
 TYPE = "TenantCredentialsValid"
 TENANT_RBAC = "`dpu-operator tenant-rbac`"
-WARN = dt.timedelta(days=7)
+WARN = dt.timedelta(days=30)
 """How long before a credential expires the warning starts."""
 SHORT_LIVED_SHARE = 10
 """For a short-lived credential, the warning starts in the last tenth of its lifetime instead.

@@ -218,12 +218,12 @@ LIFETIMES = st.timedeltas(min_value=dt.timedelta(minutes=1), max_value=dt.timede
 
 
 @given(LIFETIMES)
-def test_warns_at_seven_days_or_last_tenth_of_lifetime(lifetime):
+def test_warns_at_30_days_or_last_tenth_of_lifetime(lifetime):
     end = NOW + lifetime
     assert warning_time(Credential(seen=Visibility.PRESENT, issued=NOW, expires=end)) == end - min(
-        7 * DAY, lifetime / 10
+        30 * DAY, lifetime / 10
     )
-    assert warning_time(Credential(seen=Visibility.PRESENT, expires=end)) == end - 7 * DAY
+    assert warning_time(Credential(seen=Visibility.PRESENT, expires=end)) == end - 30 * DAY
 
 
 def test_expiry_before_issue_time_warns_at_expiry():

@@ -271,7 +271,7 @@ def test_report_is_reread_before_it_counts_as_stale():
 def test_plan_wakes_when_time_will_change_a_condition():
     world = healthy()
     assert world.plan().wake_at is None
-    end = NOW + dt.timedelta(days=30)
+    end = NOW + dt.timedelta(days=60)
     world.tenant = dataclasses.replace(
         world.tenant, credential=Credential(seen=Visibility.PRESENT, what="token", expires=end)
     )
