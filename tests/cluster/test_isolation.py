@@ -13,10 +13,11 @@ from dpu_shared.node_report import HOST_DRAINED
 from tests.cluster import health, spaces
 from tools import yamlfiles
 from tools.lab import operator_run
-from tools.lab.cluster import mco
+from tools.lab.cluster import audit, mco
 from tools.lab.cluster.client import ApiError, Client
 from tools.lab.lab import DPUS
 from tools.lab.stage import CHARTS, CONFIG, config
+from tools.lab.tenant.credentials import NAMESPACE, OPERATOR
 
 RBAC = "rbac.authorization.k8s.io"
 ROLE = "machineconfiguration.openshift.io/role"
@@ -132,7 +133,7 @@ def test_tenant_over_budget_keeps_its_pods_and_recovers(stage):
     names = [f"large-{number}" for number in range(budget.MEMORY // 250_000 + 1)]
     try:
         for name in names:
-            metadata = {"name": name, "annotations": {"k8s.ovn.org/node-subnets": "x" * 250_000}}
+            metadata = {"name": name, "annotations": {"k8s.ovn.org/l3-gateway-config": "x" * 250_000}}
             admin.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
         stage.wait_condition("TenantObjectsSynced", "False", reason="OverBudget", contains="nodes")
         assert stage.conditions()["OvnKubeReady"]["status"] == "True"
@@ -142,6 +143,51 @@ def test_tenant_over_budget_keeps_its_pods_and_recovers(stage):
     health.put_kubeconfig(stage, health.good_kubeconfig(stage) + "\n")  # a changed kubeconfig is tried at once
     stage.wait_condition("TenantObjectsSynced", "True")
     assert stage.lab.infra.admin.get("apps/v1/DaemonSet", "ovnkube-node", SPACE)["metadata"]["generation"] == before
+
+
+def test_many_networks_do_not_suspend_a_tenant(stage):
+    admin = stage.lab.tenant.admin
+    names = [f"large-{number}" for number in range(budget.MEMORY // 250_000 + 1)]
+    try:
+        for name in names:
+            metadata = {"name": name, "annotations": {"k8s.ovn.org/node-subnets": "x" * 250_000}}
+            admin.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
+        # This change reaches the operator after all of those Nodes.
+        admin.patch("v1/Node", names[-1], {"metadata": {"labels": {"network.operator.openshift.io/dpu-host": ""}}})
+        stage.wait_condition("Degraded", "True", reason="HostWithoutDpu", contains=names[-1])
+    finally:
+        for name in names:
+            admin.delete("v1/Node", name)
+
+
+def test_large_pending_pods_do_not_suspend_a_tenant(stage):
+    tenant, names = stage.lab.tenant, [f"large-{number}" for number in range(budget.MESSAGE_BYTES // 1_000_000 + 1)]
+    container = {"name": "large", "image": "registry.example.com/large", "args": ["x" * 1_000_000]}
+    spec = {"nodeName": "worker-0", "containers": [container], "terminationGracePeriodSeconds": 0}
+    spec["serviceAccountName"] = OPERATOR  # the lab creates no default accounts
+
+    def has_polled():
+        requests = audit.requests(tenant.audit_log, user=stage.lab.credentials.operator_user, since=began)
+        return any(each.resource == "pods" and "Pending" in each.uri for each in requests)
+
+    def is_copied():
+        return "after" in stage.lab.infra.admin.get("v1/ConfigMap", "ovnkube-config", SPACE)["data"]
+
+    try:
+        for name in names:
+            metadata = {"name": name, "namespace": NAMESPACE}
+            tenant.admin.create({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+        stage.process.terminate()
+        began = audit.now()
+        stage.process.start()
+        stage.wait(has_polled, "the operator's first poll of Pending pods")
+        tenant.admin.patch("v1/ConfigMap", "ovnkube-config", {"data": {"after": "poll"}}, "openshift-ovn-kubernetes")
+        stage.wait(is_copied, "the tenant's change to be copied")
+        events = stage.lab.infra.admin.list("v1/Event", SPACE, fields="reason=OverBudget")
+        assert not [each for each in events if "pods" in each["message"]]
+    finally:
+        for name in names:
+            tenant.admin.delete("v1/Pod", name, NAMESPACE)
 
 
 def test_resource_without_permissions_does_not_block_a_pool(stage):

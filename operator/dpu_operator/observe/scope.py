@@ -195,12 +195,16 @@ TENANT_NODE_ANNOTATIONS = frozenset(
 """The annotations of a tenant's Node that the plan reads."""
 _CPU_LABELS = re.compile(r"feature\.node\.kubernetes\.io/(cpu|kernel)-|[a-z-]+\.node\.kubevirt\.io/")
 """Node Feature Discovery and KubeVirt put hundreds of these on each Node. Any other label may be the hosts' label."""
+_SUBNETS_KEPT = 128
+"""Characters of a Node's subnets. The annotation grows with each layer 3 network, and only its presence matters."""
 
 
 def tenant_node(node: Obj) -> Obj:
     """Reduce a tenant's Node to the fields that the plan reads."""
     meta = node["metadata"]
     annotations = {k: v for k, v in map_at(meta, "annotations").items() if k in TENANT_NODE_ANNOTATIONS}
+    if subnets := text_at(annotations, symptoms.SUBNETS):
+        annotations[symptoms.SUBNETS] = subnets[:_SUBNETS_KEPT]
     labels = {k: v for k, v in map_at(meta, "labels").items() if not _CPU_LABELS.match(k)}
     kept = ("name", "uid", "creationTimestamp", "resourceVersion")
     return {

@@ -111,7 +111,7 @@ class ResourceWatches:
         """How the current watches exceeded the tenant's budget. Cleared when `refresh` has closed them."""
         self._suspended_until = 0.0
         self._leases = HealthLeases()
-        self._starting_pods = StartingPods(functools.partial(on_tenant, None, None))
+        self._starting_pods = StartingPods(controller.tenant_client, functools.partial(on_tenant, None, None))
 
     def _watch_namespace(self, kinds: Iterable[Kind], pods: str) -> ObjectStore:
         """Watch these kinds, and the pods that match the selector. Return the pods' store."""
@@ -246,7 +246,7 @@ class ResourceWatches:
             self.tenant.watch_account()
             self.tenant.want(plan.tenant_keys)
             if plan.has_hosts and self.tenant.link.state is LinkState.UP:
-                self._starting_pods.want(self.tenant.client)
+                self._starting_pods.want(self.tenant.access)
 
     @property
     def _infra_settled(self) -> bool:

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable
 
 from dpu_operator.kinds import POD, Obj
+from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.model.objects import STARTING
 from dpu_operator.observe.scope import host_pod
@@ -17,28 +18,34 @@ LIMIT = 500
 class StartingPods:
     """Polls in the background, so that the reconcile loop does not wait.
 
+    Any user of the tenant can create pods that are too large to list. So each poll has a client and a budget of its
+    own: exceeding it skips the poll instead of suspending the tenant.
+
     Args:
+        connect: returns a new client for the tenant.
         on_change: called when the result differs from the previous one.
 
     """
 
-    def __init__(self, on_change: Callable[[], None]) -> None:
+    def __init__(self, connect: Callable[[Access], Cluster], on_change: Callable[[], None]) -> None:
+        self._connect = connect
         self._on_change = on_change
         self._polled_at = -AGE
         self._task: asyncio.Task[None] | None = None
         self.found: tuple[Obj, ...] = ()
         """The result of the last poll."""
 
-    def want(self, tenant: Cluster) -> None:
+    def want(self, tenant: Access) -> None:
         """Start a poll if the last one is older than AGE."""
         now = asyncio.get_running_loop().time()
         if self._task is None and now - self._polled_at >= AGE:
             self._polled_at = now
             self._task = asyncio.create_task(self._poll(tenant), name="starting pods")
 
-    async def _poll(self, tenant: Cluster) -> None:
+    async def _poll(self, tenant: Access) -> None:
         try:
-            pods, _ = await tenant.list(POD, fields=STARTING, limit=LIMIT, keep=host_pod)
+            async with self._connect(tenant) as client:
+                pods, _ = await client.list(POD, fields=STARTING, limit=LIMIT, keep=host_pod)
         except ClusterError:
             return  # an outage is reported elsewhere
         finally:
