@@ -244,6 +244,9 @@ class Reason(Explained):
         "the kubeconfig is broken, is infra's own, or uses a feature that is not allowed for a tenant (`exec`, file "
         "paths, no check of the CA, …)",
         "follow the message; `dpu-operator check` warns you beforehand")
+    WRONG_TENANT = ("WrongTenant", Course.PERSISTENT,
+        "the kubeconfig points to another cluster than the one in `status.tenantID`; the operator uses nothing of it",
+        "put the tenant's kubeconfig back, or [accept a rebuilt tenant](add-tenant.md#a-rebuilt-tenant)")
     CLUSTER_ADMINISTRATOR = ("ClusterAdministrator", Course.PERSISTENT,
         "the DPUs' kubeconfig works, but is a cluster administrator's: one stolen DPU gives access to the whole tenant",
         "create [two accounts](install.md#permissions-in-the-tenant), and set `spec.nodeKubeConfigFile`")

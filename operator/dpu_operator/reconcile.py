@@ -150,7 +150,7 @@ class Reconciler:
         self.watches.want_to_report(plan, self._drains.forbidden)
         self._notes.offer((*new_mappings, *plan.node_notes))
         if plan.host_work is not None:
-            self._drains.offer(plan.host_work.steps, self.watches.tenant.client if self.watches.tenant else None)
+            self._drains.offer(plan.host_work.steps, self.watches.verified_client)
 
         # Report
         if not failures and (wait := self.watches.wait_for_responses(to_report=True)):

@@ -1,6 +1,8 @@
 """`dpu-operator add-tenant` against both real API servers, with the operator running."""
 
 import base64
+import contextlib
+import functools
 import json
 
 import pytest
@@ -8,9 +10,15 @@ import yaml
 
 from dpu_operator import cli
 from dpu_operator.kube.client import Cluster, Unreachable
+from tests.cluster import health
+from tests.cluster.spaces import is_observed
+from tools.lab.cluster import kwok
+from tools.lab.cluster.client import ApiError, Client
+from tools.lab.cluster.kubeconfig import Access
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG, PODS_SECRET, SECRET, config
-from tools.lab.tenant.credentials import HOSTS
+from tools.lab.tenant.credentials import HOSTS, VERSION
+from tools.lab.tenant.tenant import NAMESPACE as OVN
 from tools.programs.ports import free_port
 
 SPACE = "tenant-added"
@@ -34,10 +42,10 @@ def bare(idle):
 def add_tenant(bare, tmp_path, capsys):
     """Return a function that runs the command, and returns its exit code, standard output and standard error."""
 
-    def run(*options, tenant=bare.lab.tenant, **spec):
+    def run(*options, kubeconfig=bare.lab.tenant.admin_kubeconfig, **spec):
         file = tmp_path / "config.yaml"
         file.write_text(yaml.safe_dump(config(SPACE, **spec)))
-        kubeconfigs = ("--kubeconfig", str(tenant.admin_kubeconfig), "--infra", str(bare.lab.infra.admin_kubeconfig))
+        kubeconfigs = ("--kubeconfig", str(kubeconfig), "--infra", str(bare.lab.infra.admin_kubeconfig))
         code = cli.main(["add-tenant", "-f", str(file), *kubeconfigs, "--yes", *options])
         out, err = capsys.readouterr()
         assert "eyJ" not in out + err, "a token was printed"
@@ -46,9 +54,33 @@ def add_tenant(bare, tmp_path, capsys):
     return run
 
 
-def tokens(stage):
+@pytest.fixture
+def added(bare, add_tenant):
+    """The stage, with the tenant added and ovnkube-node on every DPU."""
+    bare.wait(lambda: add_tenant()[0] == 0, "the operator to be active")
+    bare.wait_condition("NodesMapped", "True", namespace=SPACE)
+    pods = functools.partial(bare.lab.infra.admin.list, "v1/Pod", SPACE)
+    bare.wait(lambda: {pod["spec"].get("nodeName") for pod in pods()} == set(DPUS), "the DPUs' pods")
+    return bare
+
+
+def stored(stage):
     secrets = (stage.lab.infra.admin.get("v1/Secret", name, SPACE) for name in (SECRET, PODS_SECRET))
-    return [yaml.safe_load(base64.b64decode(each["data"]["config"]))["users"][0]["user"]["token"] for each in secrets]
+    return [yaml.safe_load(base64.b64decode(each["data"]["config"])) for each in secrets]
+
+
+def tokens(stage):
+    return [each["users"][0]["user"]["token"] for each in stored(stage)]
+
+
+def status_of(access, path):
+    """Return the HTTP status of a GET request."""
+    with contextlib.closing(Client(access)) as client:
+        try:
+            client.request("GET", path)
+        except ApiError as error:
+            return error.status
+    return 200
 
 
 def admitted(stage):
@@ -76,7 +108,7 @@ def nothing_changes_without_prerequisites(stage, add_tenant):
     assert {obj["kind"] for obj in yaml.safe_load_all(out)} >= {"ClusterRole", "Namespace", "Secret", "OVNKubeConfig"}
     code, _, err = add_tenant(poolName="none")
     assert (code, err.splitlines()[-1]) == (3, "Nothing was changed.")
-    code, _, err = add_tenant(tenant=stage.lab.infra)
+    code, _, err = add_tenant(kubeconfig=stage.lab.infra.admin_kubeconfig)
     assert (code, "points to the infra cluster itself" in err) == (1, True)
     assert stage.lab.infra.admin.find("v1/Namespace", SPACE) is None
     assert stage.lab.tenant.admin.find(*ROLE) is None
@@ -102,7 +134,9 @@ def interrupted_runs_continue(stage, add_tenant, monkeypatch):
     assert admitted(stage) == list(HOSTS[:2])
     map_dpu(stage, DPUS[2], HOSTS[2])
     map_dpu(stage, DPUS[0], None)
-    assert f"1 new host: {HOSTS[2]}" in add_tenant()[1]
+    assert f"add --admit {HOSTS[2]}" in add_tenant()[2]
+    assert admitted(stage) == list(HOSTS[:2])
+    assert f"1 new host: {HOSTS[2]}" in add_tenant("--admit", HOSTS[2])[1]
     map_dpu(stage, DPUS[0], HOSTS[0])
     assert admitted(stage) == list(HOSTS)
 
@@ -123,5 +157,82 @@ def wrong_address_keeps_the_secrets(stage, add_tenant):
     before = tokens(stage)
     for server in (stage.lab.infra.url, f"https://127.0.0.1:{free_port()}"):
         code, _, err = add_tenant("--server", server)
-        assert (code, "The new token does not work" in err) == (1, True)
+        assert (code, "could not connect" in err or "new token does not work" in err) == (1, True)
     assert tokens(stage) == before
+
+
+def test_renewal_keeps_the_ca_while_it_works(added, add_tenant, tmp_path, monkeypatch):
+    tenant, before = added.lab.tenant, [each["clusters"] for each in stored(added)]
+    bundle = tmp_path / "bundle.crt"
+    bundle.write_text(tenant.other_authority.cert + tenant.authority.cert)
+    monkeypatch.setenv("SSL_CERT_FILE", str(bundle))
+    document = yaml.safe_load(tenant.admin_kubeconfig.read_text())
+    for ca in ({}, {"certificate-authority": str(bundle)}):
+        document["clusters"][0]["cluster"] = {"server": document["clusters"][0]["cluster"]["server"], **ca}
+        (tmp_path / "admin").write_text(yaml.safe_dump(document))
+        code, out, _ = add_tenant(kubeconfig=tmp_path / "admin")
+        assert (code, "restarts" in out, [each["clusters"] for each in stored(added)]) == (0, False, before)
+
+    for content, message in (("garbage", "no CA certificate"), (tenant.other_authority.cert, "could not connect")):
+        (tmp_path / "wrong.crt").write_text(content)
+        code, _, err = add_tenant("--certificate-authority", str(tmp_path / "wrong.crt"))
+        assert (code, message in err, [each["clusters"] for each in stored(added)]) == (1, True, before)
+
+    code, out, _ = add_tenant("--certificate-authority", str(bundle))
+    assert (code, "restarts ovnkube on all DPUs at once, because their CA will change" in out) == (0, True)
+    assert [each["clusters"] for each in stored(added)] != before
+
+
+def test_other_cluster_is_used_only_after_it_is_accepted(added, add_tenant):
+    infra, tenant = added.lab.infra.admin, added.lab.tenant.admin
+    old, new = tenant.get(VERSION, "version")["spec"]["clusterID"], "11111111-1111-4111-8111-111111111111"
+    assert added.resource(SPACE)["status"]["tenantID"] == old
+    before = tokens(added)
+
+    def is_copied():
+        return "other" in infra.get("v1/ConfigMap", "ovnkube-config", SPACE)["data"]
+
+    tenant.patch(VERSION, "version", {"spec": {"clusterID": new}})
+    added.wait_condition("TenantCredentialsValid", "False", namespace=SPACE, contains=f"points to cluster {new}")
+    tenant.patch("v1/ConfigMap", "kube-root-ca.crt", {"data": {"ca.crt": added.lab.tenant.other_authority.cert}}, OVN)
+    tenant.patch("v1/ConfigMap", "ovnkube-config", {"data": {"other": "cluster"}}, OVN)
+    code, _, err = add_tenant()
+    assert (code, "add-tenant --rebuilt" in err, tokens(added)) == (1, True, before)
+    added.process.terminate()
+    health.new_generation(added, added.resource(SPACE))
+    added.process.start()
+    added.wait(lambda: is_observed(added.resource(SPACE)), "the restarted operator's status")
+    assert (added.conditions(SPACE)["TenantCredentialsValid"]["reason"], is_copied()) == ("WrongTenant", False)
+
+    code, out, _ = add_tenant("--rebuilt")
+    assert (code, f"in place of {old}, whose hosts lose their network: {HOSTS[0]}, " in out) == (0, True)
+    added.wait(lambda: added.resource(SPACE)["status"]["tenantID"] == new and is_copied(), "the new tenant")
+
+
+def test_stolen_dpu_is_shut_out(added, add_tenant):
+    infra, tenant = added.lab.infra, added.lab.tenant
+    thief = Access(infra.url, infra.authority.cert, infra.authority.node(DPUS[2]))
+    secret = f"/api/v1/namespaces/{SPACE}/secrets/ovnkube-node-bootstrap"
+    added.wait(lambda: status_of(thief, secret) == 200, "the DPU's access to its token")
+    old, node = tokens(added), infra.admin.get("v1/Node", DPUS[2])
+
+    def statuses(these):
+        return {status_of(Access(tenant.url, tenant.authority.cert, token=each), "/api") for each in these}
+
+    map_dpu(added, DPUS[2], "master-0")
+    assert "it is a control plane node" in add_tenant()[2]
+    assert (admitted(added), statuses(old)) == (list(HOSTS), {200})
+    map_dpu(added, DPUS[2], HOSTS[2])
+    added.wait_condition("NodesMapped", "True", namespace=SPACE)
+    old += tokens(added)
+    try:
+        for _ in range(2):  # as after an interruption
+            assert add_tenant("--shut-out", DPUS[2])[0] == 0
+            assert (admitted(added), status_of(thief, secret)) == (list(HOSTS[:2]), 403)
+        added.wait(lambda: statuses(old) == {401}, "the end of the API server's token cache")
+        assert statuses(tokens(added)) == {200}
+        added.wait_condition("TenantCredentialsValid", "True", namespace=SPACE)
+    finally:
+        kwok.add_nodes(infra.admin, [kwok.dpu_node(DPUS[2], node["status"]["addresses"][0]["address"])])
+        kwok.wait_nodes_ready(infra.admin, DPUS)
+        map_dpu(added, DPUS[2], HOSTS[2])

@@ -50,6 +50,10 @@ def test_traffic_survives_hand_over_and_take_back(site):
     site.check_traffic("after the hand-over")
     assert tunnels_to_host(site) == {site.host.system_id: KUBELET_IP}
 
+    revoked = site.cluster.run("add-tenant", "--revoke", "--yes")
+    assert (revoked.returncode, "restarts" in revoked.stdout) == (0, False), revoked.stderr
+    site.check_traffic("after the revocation of the tokens")
+
     # The order of a tenant's upgrade: first the DPU's pod is replaced, then the host reboots.
     with site.dpu.pod_stopped():
         site.check_traffic("while the DPU's pod is stopped")

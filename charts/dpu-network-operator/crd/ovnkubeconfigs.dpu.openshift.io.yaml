@@ -362,6 +362,12 @@ spec:
                 type: string
                 maxLength: 320
                 description: tenantServer is the host and port of the tenant's API server.
+              tenantID:
+                type: string
+                maxLength: 64
+                description: >-
+                  tenantID is the spec.clusterID of the tenant's ClusterVersion. A kubeconfig for another cluster is not
+                  used, unless the annotation dpu.openshift.io/accept-tenant has that cluster's ID.
               topology:
                 type: string
                 maxLength: 64

@@ -29,7 +29,7 @@ class CopySync:
 
     def copy(self, key: TenantKey, source: Obj) -> bool:
         """Copy a tenant object that has just changed. Return False if that must be left to a plan."""
-        ref = self._copies.get(key)
+        ref = self._copies.get(key) if self._watches.verified_client else None
         # Since the last plan, another object may have replaced the copy.
         live = self._live(ref) if ref else None
         if not ref or live is None or not is_ours(live, self._watches.owner) or tenant_copies.malformed(key, source):

@@ -193,12 +193,17 @@ class Cluster:
         """Create the object. Raise `ApiError` 409 if it exists."""
         return await self._call("POST", paths.path(kind, namespace, None), f"fieldManager={self._manager}", body=obj)
 
-    async def delete(self, ref: Ref, *, uid: str | None = None, version: str | None = None) -> None:
+    async def delete(
+        self, ref: Ref, *, uid: str | None = None, version: str | None = None, at_once: bool = False
+    ) -> None:
         """Delete the object, and its dependents in the background.
 
-        `uid` and `version` are preconditions: if the live object differs, `ApiError` 409 is raised.
+        `uid` and `version` are preconditions: if the live object differs, `ApiError` 409 is raised. With `at_once`, a
+        pod is removed without waiting for its kubelet.
         """
         body: Obj = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
+        if at_once:
+            body["gracePeriodSeconds"] = 0
         if uid is not None:
             body["preconditions"] = {"uid": uid} | ({"resourceVersion": version} if version else {})
         await self._call("DELETE", paths.path(ref.kind, ref.namespace, ref.name), body=body)

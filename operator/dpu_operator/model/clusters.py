@@ -79,6 +79,8 @@ class Credential:
     expires: dt.datetime | None = None
     what: str = ""
     """`token`, `client certificate`, or `folder` if the cluster is read from files."""
+    other_tenant: bool = False
+    """Whether `problem` is that the kubeconfig points to another cluster than the recorded tenant."""
 
     @property
     def usable(self) -> bool:
@@ -176,6 +178,8 @@ class TenantCluster:
     """The namespaces that have multicast enabled, or None if they have not been read."""
     writes_throttled: bool = False
     """Whether the tenant has caused so many writes in infra that further ones are delayed."""
+    unidentified: bool = False
+    """Whether the resource has recorded its tenant's ID, and this cluster has none to compare with it."""
 
     def seen(self, key: TenantKey) -> Seen:
         return self.objects.get(key, UNSEEN)

@@ -186,7 +186,7 @@ class TenantPlan:
     obstacle: Problem | None = None
     """Why the ovnkube-node DaemonSet cannot be rendered, or None."""
     facts: Mapping[str, str] = field(default_factory=dict)
-    """Short facts for the status: `topology`, `tenantVersion`, `tenantServer`, `image`."""
+    """Short facts for the status: `topology`, `tenantVersion`, `tenantServer`, `tenantID`, `image`."""
     findings: Obj = field(default_factory=lambda: {"facts": [], "hostsWithoutDpu": []})
     """The value of `status.findings`: health facts that commands can't observe themselves."""
     counts: Counts = Counts()

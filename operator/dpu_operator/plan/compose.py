@@ -35,7 +35,7 @@ from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_one, copy_ref, required
 from dpu_operator.plan.pods import pace, waiting
-from dpu_operator.plan.tenant.infra_itself import without_infra
+from dpu_operator.plan.tenant.cluster_identity import tenant_id, verified
 from dpu_operator.plan.tenant.topology import Detection, Topology
 from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
@@ -48,7 +48,7 @@ RECHECK_INTERVAL = dt.timedelta(minutes=1)
 
 def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree) -> TenantPlan:
     """Return the steps and the status for one resource. `tree` has the files for the MachineConfig."""
-    tenant = without_infra(tenant, infra.nodes)
+    tenant = verified(tenant, infra)
     if conflict(infra) is not None:
         return _idle(infra, tenant)
     return with_layout(build_layout(infra, tenant), infra, tenant, tree=tree)[0]
@@ -103,6 +103,8 @@ def with_layout(
             "topology": detection.topology.value if detection.topology else "",
             "tenantVersion": detection.version,
             "tenantServer": tenant.link.server,
+            # Without the Nodes of both clusters, this could be infra's own ID.
+            "tenantID": tenant_id(tenant) if tenant.nodes and infra.nodes else "",
             "image": layout.image.image or "",
         },
         counts=counts,

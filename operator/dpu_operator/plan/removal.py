@@ -22,7 +22,7 @@ from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.cases import held_for
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_problem, copy_ref, required
-from dpu_operator.plan.tenant.infra_itself import without_infra
+from dpu_operator.plan.tenant.cluster_identity import verified
 from dpu_operator.plan.tenant.topology import detect
 from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
@@ -56,7 +56,7 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
     Each DPU serves its host until it reboots: its ovnkube-node pod stays, and the copied certificates are still
     renewed. The reboot removes the agent, and the host has no network from then on.
     """
-    tenant = without_infra(tenant, infra.nodes)
+    tenant = verified(tenant, infra)
     topology = detect(tenant, last_known=text_at(infra.config, "status", "topology")).topology
     copied = required(topology) if topology else ()
     members = pool_state.members(infra.pool.object, infra.nodes)

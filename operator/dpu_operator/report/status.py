@@ -54,7 +54,7 @@ _COUNTED = (
     Reason.WAITING_FOR_HAND_OVER,
 )  # fmt: skip
 
-_FACTS = {"topology": 64, "tenantVersion": 256, "tenantServer": 320, "image": 1024}
+_FACTS = {"topology": 64, "tenantVersion": 256, "tenantServer": 320, "tenantID": 64, "image": 1024}
 """The CRD's length limits. Some values come from the tenant, which must not be able to make the status invalid."""
 
 

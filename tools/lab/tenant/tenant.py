@@ -43,6 +43,7 @@ class Tenant:
     loaded: Loaded | None = None
     ovn_ca: pki.Authority = field(default_factory=lambda: pki.Authority.make("lab openshift-ovn-kubernetes_ovn-ca"))
     ovn_cert: pki.Pair = field(init=False)
+    _cluster_id: str = field(init=False, default="")
     _written: dict[Key, tuple[Object, str]] = field(init=False, default_factory=dict)
     """Each loaded object, and its resourceVersion after it was last written."""
 
@@ -142,6 +143,10 @@ class Tenant:
             item["webhooks"] = [webhook | never for webhook in item.get("webhooks") or []]
         if item["kind"] == "ConfigMap" and name_of(item) == "kube-root-ca.crt":
             item["data"] = {"ca.crt": self.ca}
+        if item["kind"] == "ClusterVersion":
+            # Loading another directory is an upgrade of the same cluster.
+            self._cluster_id = self._cluster_id or item["spec"]["clusterID"]
+            item["spec"] = item["spec"] | {"clusterID": self._cluster_id}
         if item["kind"] == "ClusterVersion" and item.get("status", {}).get("availableUpdates", ()) is None:
             item["status"] = item["status"] | {"availableUpdates": []}
         return item

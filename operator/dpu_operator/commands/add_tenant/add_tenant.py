@@ -3,14 +3,17 @@
 import argparse
 import asyncio
 import dataclasses
+import sys
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from dpu_operator.commands.add_tenant import kubeconfigs, observe, plan
+from dpu_operator.commands.add_tenant import endpoint, kubeconfigs, observe, plan, revocation
+from dpu_operator.commands.add_tenant.admission import Consent, admitted_hosts
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.prompt import require_confirmation
+from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.plan.changes import Change, changes
@@ -20,9 +23,12 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import server_url
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
-from dpu_operator.kube.kubeconfig.vetting import vet
+from dpu_operator.kube.kubeconfig.certificates import ca_bundle
+from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.prose import counted, listed
+from dpu_operator.plan.tenant import cluster_identity
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
@@ -38,11 +44,17 @@ class _Credential:
     """The Secret without its data."""
     account: str
     endpoint: Obj
-    is_renewal: bool
+    stored: Obj | None
+    """The endpoint that the Secret has now, if it has a usable kubeconfig."""
+
+    @property
+    def changed_parts(self) -> list[str]:
+        return endpoint.changed_parts(self.endpoint, self.stored)
 
     def __str__(self) -> str:
-        action = "renews" if self.is_renewal else "writes"
-        return f"{action} {ref_of(self.secret)}: a token of {self.account} for {self.endpoint['server']}"
+        action = "renews" if self.stored else "writes"
+        also = f", with another {listed(self.changed_parts, 4)}" if self.changed_parts else ""
+        return f"{action} {ref_of(self.secret)}: a token of {self.account} for {self.endpoint['server']}{also}"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -55,19 +67,24 @@ class _Work:
     in_infra: tuple[Change, ...] = ()
     credentials: tuple[_Credential, ...] = ()
     resource: tuple[Change, ...] = ()
+    warnings: tuple[str, ...] = ()
+    replacement: str = ""
+    """What it means that a rebuilt tenant replaces the recorded one, if it does."""
+    revoke: bool = False
+    shut_out: tuple[str, ...] = ()
 
 
 def main(arguments: argparse.Namespace) -> int:
     """Run the command. Return 3 if a prerequisite is missing."""
     stated, config = read_config(Path(arguments.filename))
-    infra, tenant = admin_access(arguments.infra, arguments.context or ""), admin_access(arguments.kubeconfig)
-    server = server_url(arguments.server) if arguments.server else None
-    work = asyncio.run(_prepare(infra, tenant, stated, config, server=server))
+    infra, tenant = admin_access(arguments.infra, arguments.context or ""), tenant_admin_access(arguments.kubeconfig)
+    work = asyncio.run(_prepare(infra, tenant, stated, config, arguments))
     as_json = arguments.output == "json"
     # Standard output is kept for the JSON or the objects, if there are any.
     show = console.warn if as_json or arguments.dry_run else console.show
     problems = [line for line in work.checks if line.state is CheckState.MISSING]
     console.warn(*(f"{'warning' if work.setup else 'missing'}: {line.message}" for line in problems))
+    console.warn(*(f"warning: {each}" for each in work.warnings))
     expires = ""
     if work.setup is None:
         console.warn("Nothing was changed.")
@@ -75,8 +92,10 @@ def main(arguments: argparse.Namespace) -> int:
         show(*_summary(work, work.setup, infra, tenant))
         if not arguments.dry_run:
             require_confirmation(arguments, "Apply?")
-            expires = asyncio.run(_write(work, infra, tenant, seconds=arguments.days * 86400))
+            expires = asyncio.run(_write(work, work.setup, infra, tenant, seconds=arguments.days * 86400))
             show(f"Applied. The tokens expire at {expires}: run this command again before then.")
+            if work.revoke:
+                show("Earlier tokens stop working within 10 seconds. For what remains valid, see docs/add-tenant.md.")
         elif not as_json:
             _print_objects(work)
     if as_json:
@@ -84,29 +103,67 @@ def main(arguments: argparse.Namespace) -> int:
     return 0 if work.setup else 3
 
 
-async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, *, server: str | None) -> _Work:
+async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, arguments: argparse.Namespace) -> _Work:
     accounts, namespace = plan.accounts(stated), config["metadata"]["namespace"]
+    server = server_url(arguments.server) if arguments.server else None
+    given_ca = _read_ca(Path(arguments.certificate_authority)) if arguments.certificate_authority else ""
     async with Cluster(infra, manager=MANAGER) as infra_client, Cluster(tenant) as tenant_client:
-        clusters = await observe.read_clusters(infra_client, tenant_client, config)
+        clusters = await observe.read_clusters(infra_client, tenant_client, config, rebuilt=arguments.rebuilt)
         if plan.blockers(clusters):
             return _Work(plan.checks(clusters))
-        setup = plan.setup(stated, clusters)
+        setup = plan.setup(stated, clusters, _consent(arguments, clusters))
         with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
             in_tenant = await _changes(tenant_client, setup.in_tenant)
         with user_errors(infra, INFRA_PERMISSIONS):
-            stored = await observe.stored_kubeconfigs(infra_client, namespace, accounts)
+            stored = await observe.stored_endpoints(infra_client, namespace, accounts)
             in_infra = await _changes(infra_client, setup.in_infra)
             resource = await _resource_changes(infra_client, setup.resource, clusters.resource)
-    credentials = tuple(
-        _Credential(
-            kubeconfigs.secret(namespace, name),
-            account,
-            kubeconfigs.endpoint(tenant, server, stored.get(name)),
-            is_renewal=name in stored,
-        )
-        for name, account in accounts.items()
-    )
-    return _Work(plan.checks(clusters), setup, in_tenant, in_infra, credentials, resource)
+    cluster_ca = text_at(clusters.tenant.object(TenantKey.ROOT_CA), "data", "ca.crt")
+    sources = endpoint.Sources(tenant, server, given_ca, cluster_ca, node_identity=setup.node_identity)
+    credentials, warnings = [], [*setup.warnings, *revocation.warnings(arguments.shut_out, clusters.infra)]
+    for name, account in accounts.items():
+        entry = await endpoint.choose(sources, stored.get(name))
+        credentials.append(_Credential(kubeconfigs.secret(namespace, name), account, entry, stored.get(name)))
+        warnings += endpoint.warnings(entry, stored.get(name), tenant)
+    return _Work(
+        plan.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), resource,
+        warnings=tuple(dict.fromkeys(warnings)), replacement=_replacement(clusters),
+        revoke=_revokes(arguments), shut_out=tuple(arguments.shut_out),
+    )  # fmt: skip
+
+
+def _read_ca(path: Path) -> str:
+    try:
+        return ca_bundle(path.read_bytes())
+    except OSError as error:
+        raise UserError(f"{path} can't be read: {error.strerror}.", "Check --certificate-authority.") from None
+    except UserError:
+        raise UserError(
+            f"{path} has no CA certificate in PEM format.", "Name the CA that has signed the API server's certificate."
+        ) from None
+
+
+def _consent(arguments: argparse.Namespace, clusters: plan.Clusters) -> Consent:
+    """Return the decisions about hosts. Neither an unattended renewal nor a revocation confirms new hosts.
+
+    A script can still admit a tenant's first hosts: until then, nothing of the tenant has run on their DPUs.
+    """
+    is_setup = clusters.resource is None or not any(admitted_hosts(clusters.dpu_role))
+    is_prompted = sys.stdin.isatty() and not arguments.yes
+    remove = {*arguments.remove_host, *revocation.hosts_of(arguments.shut_out, clusters.infra)}
+    return Consent(arguments.admit, remove, confirms_new=(is_setup or is_prompted) and not _revokes(arguments))
+
+
+def _revokes(arguments: argparse.Namespace) -> bool:
+    return bool(arguments.revoke or arguments.shut_out)
+
+
+def _replacement(clusters: plan.Clusters) -> str:
+    if not clusters.replaced_id:
+        return ""
+    hosts = cluster_identity.served_hosts(clusters.infra)
+    loss = f", whose hosts lose their network: {listed(hosts, len(hosts))}" if hosts else ""
+    return f"accepts cluster {cluster_identity.tenant_id(clusters.tenant)} in place of {clusters.replaced_id}{loss}"
 
 
 async def _changes(cluster: Cluster, objects: tuple[Obj, ...]) -> tuple[Change, ...]:
@@ -122,28 +179,42 @@ async def _resource_changes(cluster: Cluster, resource: Obj, live: Obj | None) -
 def _summary(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> Iterator[str]:
     yield f"In the tenant {tenant.host} this"
     yield from (f"  {change}" for change in work.in_tenant)
-    if setup.new_hosts:
-        yield f"  lets the DPUs act for {counted(len(setup.new_hosts), 'new host')}: {listed(setup.new_hosts, 20)}"
+    if new := setup.admission.new:
+        yield f"  lets the DPUs act for {counted(len(new), 'new host')}: {listed(new, len(new))}"
+    if removed := setup.admission.removed:
+        yield f"  no longer lets the DPUs act for {listed(removed, len(removed))}"
+    if work.revoke:
+        yield "  recreates both accounts, which revokes all of their tokens, also those of other OVNKubeConfigs"
     yield "  creates two tokens"
     yield f"In the infra cluster {infra.host} this"
-    yield from (f"  {each}" for each in (*work.in_infra, *work.credentials, *work.resource))
+    yield from (
+        f"  deletes Node {dpu} and its ovnkube-node, so that its host loses its network" for dpu in work.shut_out
+    )
+    yield from (f"  {each}" for each in (*work.in_infra, *work.credentials, *work.resource, work.replacement) if each)
     if any(not change.fields for change in work.resource):
         yield "  configures the DPUs of the pool, which reboots them one after the other if they get a MachineConfig"
-    if not setup.node_identity and any(each.is_renewal and each.account == PODS for each in work.credentials):
+    of_dpus = next(each for each in work.credentials if each.account == PODS)
+    if of_dpus.changed_parts:
+        yield f"  restarts ovnkube on all DPUs at once, because their {listed(of_dpus.changed_parts, 4)} will change"
+    elif of_dpus.stored and not setup.node_identity:
         yield "  restarts ovnkube on each DPU, because the tenant has no node identity"
-    if setup.node_identity and not setup.hosts:
+    if setup.node_identity and not (setup.admission.hosts or setup.warnings):
         yield "No DPU has a known host yet. Run this command again when `dpu-operator status` shows their hosts."
 
 
-async def _write(work: _Work, infra: Access, tenant: Access, *, seconds: int) -> str:
+async def _write(work: _Work, setup: plan.Setup, infra: Access, tenant: Access, *, seconds: int) -> str:
     """Write everything, and return when the first token expires.
 
-    The tokens are tested before infra is changed, so that a working Secret is never replaced by a broken one. The
-    resource comes last, so that the operator finds everything that it needs.
+    The tokens are tested before they are stored, so that a working Secret is never replaced by a broken one. A DPU is
+    shut out before they exist. The resource comes last, so that the operator finds everything that it needs.
     """
     with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
         async with Cluster(tenant, manager=MANAGER) as client:
             await _apply(client, (change.object for change in work.in_tenant))
+            await _shut_out(infra, setup.resource["metadata"]["namespace"], work.shut_out)
+            if work.revoke:
+                await revocation.delete_accounts(client)
+                await _apply(client, (obj for obj in setup.in_tenant if ref_of(obj) in revocation.ACCOUNTS))
             tokens = [
                 await client.create_token(Ref(SERVICE_ACCOUNT, NAMESPACE, each.account), seconds=seconds)
                 for each in work.credentials
@@ -151,7 +222,7 @@ async def _write(work: _Work, infra: Access, tenant: Access, *, seconds: int) ->
     secrets = []
     for each, (token, _) in zip(work.credentials, tokens, strict=True):
         content, ref = kubeconfigs.render(each.endpoint, each.account, token), ref_of(each.secret)
-        await _test_kubeconfig(content, tenant)
+        await _test_token(endpoint.access_from_here(each.endpoint, token, tenant))
         secrets.append(kubeconfigs.secret(ref.namespace or "", ref.name, content))
     with user_errors(infra, INFRA_PERMISSIONS):
         async with Cluster(infra, manager=MANAGER) as client:
@@ -161,21 +232,25 @@ async def _write(work: _Work, infra: Access, tenant: Access, *, seconds: int) ->
     return min(expires for _, expires in tokens)
 
 
+async def _shut_out(infra: Access, namespace: str, dpus: Iterable[str]) -> None:
+    with user_errors(infra, "delete nodes and pods"):
+        async with Cluster(infra) as client:
+            for dpu in dpus:
+                await revocation.shut_out(client, namespace, dpu)
+
+
 async def _apply(cluster: Cluster, objects: Iterable[Obj]) -> None:
     for obj in objects:
         await cluster.apply(ref_of(obj), obj)
 
 
-async def _test_kubeconfig(content: str, admin: Access) -> None:
-    """Check that the operator would accept a kubeconfig, and that its server accepts the token."""
-    # This machine may need another proxy than the operator, or none.
-    access = dataclasses.replace(vet(content), proxy_url=admin.proxy_url, trusted=True, retries=True)
+async def _test_token(access: Access) -> None:
     try:
         async with Cluster(access) as cluster:
             await cluster.review_access("list", Ref(NODE, None, ""))
     except ClusterError as error:
         raise UserError(
-            f"The new token does not work at {access.host}: {error}. Nothing was changed in the infra cluster.",
+            f"The new token does not work at {access.host}: {error}. The Secrets were not changed.",
             "Check that --server is this tenant's API server, and that it is reachable from this machine.",
         ) from None
 
@@ -199,7 +274,8 @@ def _as_json(work: _Work, expires: str) -> Obj:
     return {
         "applied": bool(expires),
         "checks": [dataclasses.asdict(line) for line in work.checks],
-        "hosts": list(work.setup.hosts if work.setup else ()),
+        "warnings": list(work.warnings),
+        "hosts": list(work.setup.admission.hosts if work.setup else ()),
         "changes": {
             "tenant": [str(change) for change in work.in_tenant],
             "infra": [str(each) for each in (*work.in_infra, *work.credentials, *work.resource)],

@@ -20,7 +20,7 @@ It checks both clusters, shows what it will change and, on a terminal, prompts f
 - in infra, the namespace, the operator's binding there, a Secret with a new token for each account, and the resource
 
 The tokens go straight into the Secrets: they are never printed or written to disk. Run the command again to renew them,
-after adding hosts, or after an interruption. It never removes a host's permission, and does not revoke earlier tokens.
+after adding hosts, or after an interruption. A renewal admits a new host only at the prompt, or with --admit.
 
 exit codes: 0 done; 1 an error; 3 a prerequisite is missing, and nothing was changed
 
@@ -28,6 +28,7 @@ examples:
   dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig             show changes, confirm, apply
   dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --dry-run   print the objects
   dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --days 90 --yes -o json
+  dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --shut-out dpu-2     after a theft
 """
 
 
@@ -45,13 +46,29 @@ def add(commands: Commands) -> None:
         help="the address at which the operator and the DPUs reach the tenant; default: the one in --kubeconfig",
     )  # fmt: skip
     command.add_argument(
+        "--certificate-authority", metavar="FILE", type=non_empty,
+        help="the CA of the tenant's API server; default: the Secret's while it works, else that of --kubeconfig",
+    )  # fmt: skip
+    for option, name, text in (
+        ("--admit", "HOST", "confirm that the DPUs may act for this new host"),
+        ("--remove-host", "HOST", "no longer let the DPUs act for this host"),
+        ("--shut-out", "DPU", "delete this DPU's Node and pods, and revoke all earlier tokens"),
+    ):
+        command.add_argument(
+            option, metavar=name, type=non_empty, action="append", default=[], help=f"{text}; can be repeated"
+        )
+    command.add_argument("--revoke", action="store_true", help="make all earlier tokens of both accounts invalid")
+    command.add_argument(
+        "--rebuilt", action="store_true", help="accept a tenant with another cluster ID; the old one loses its DPUs"
+    )
+    command.add_argument(
         "--days", type=number(1, 3650), default=365, help="how long the tokens are valid; default: 365"
     )
     command.add_argument("--dry-run", action="store_true", help="change nothing, and print the objects without tokens")
     add_yes(command)
     add_output(
         command, "text", "json",
-        text="json: one object with `applied`, `checks`, `hosts`, `changes`, `objects` and `tokensExpire`",
+        text="json: one object with `applied`, `checks`, `warnings`, `hosts`, `changes`, `objects`, `tokensExpire`",
     )  # fmt: skip
     command.set_defaults(action=partial(_run, command))
 

@@ -4,28 +4,31 @@ import dataclasses
 import datetime as dt
 from collections.abc import Iterable
 
+from dpu_operator.commands.add_tenant import kubeconfigs
 from dpu_operator.commands.add_tenant.plan import Clusters
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.tenant_rbac.plan import PODS
 from dpu_operator.kinds import CLUSTER_ROLE, OVN_KUBE_CONFIG, SECRET, Obj
-from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
-from dpu_operator.model.clusters import Seen, Visibility
+from dpu_operator.model.clusters import InfraCluster, Seen, Visibility
+from dpu_operator.model.fields import full_name
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import credentials
 from dpu_operator.observe.once import find
+from dpu_operator.plan.nodes.variables import assignments, node_env_ref
+from dpu_operator.plan.tenant import cluster_identity
 
 INFRA_PERMISSIONS = "manage namespaces, role bindings, Secrets and ovnkubeconfigs"
 TENANT_PERMISSIONS = "manage accounts and RBAC"
 
 
-async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj) -> Clusters:
-    """Read both clusters.
+async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt: bool) -> Clusters:
+    """Read both clusters. With `rebuilt`, the tenant may have another ID than the resource has recorded.
 
     Raises:
-        UserError: a cluster is unreachable or rejects a request, or the tenant is the infra cluster.
+        UserError: a cluster is unreachable or rejects a request, or the tenant is not the resource's.
 
     """
     now, namespace = dt.datetime.now(dt.UTC), config["metadata"]["namespace"]
@@ -37,24 +40,37 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj) -> Cluster
     with user_errors(tenant.access, TENANT_PERMISSIONS, which="tenant"):
         seen = await snapshot.tenant_cluster(tenant, namespace=config["spec"]["tenantNamespace"], card_macs=True)
         roles = await existing(tenant, [Ref(CLUSTER_ROLE, None, PODS)])
-    snapshot.reject_infra(seen, found)
+    tenant_id = cluster_identity.tenant_id(seen)
+    accepted = cluster_identity.accepting(found.config, tenant_id) if rebuilt else found.config
+    snapshot.require_tenant(seen, dataclasses.replace(found, config=accepted))
+    with user_errors(infra.access, INFRA_PERMISSIONS):
+        served = await _served_by_others(infra, found, tenant_id)
     return Clusters(
         infra=dataclasses.replace(found, images=installed.images),
         installed=installed,
         tenant=seen,
         resource=live.get(resource),
         dpu_role=next(iter(roles.values()), None),
+        served_by_others=served,
     )
 
 
-async def stored_kubeconfigs(infra: Cluster, namespace: str, names: Iterable[str]) -> dict[str, Access]:
-    """Return the usable kubeconfigs that these Secrets already have, by the Secret's name."""
+async def stored_endpoints(infra: Cluster, namespace: str, names: Iterable[str]) -> dict[str, Obj]:
+    """Return the `cluster` entries of the usable kubeconfigs that these Secrets already have, by the Secret's name."""
     secrets = await existing(infra, [Ref(SECRET, namespace, name) for name in names])
-    readings = {
-        ref.name: credentials.read(Seen(Visibility.PRESENT, secret), name=ref.name, namespace=namespace)
+    return {
+        ref.name: kubeconfigs.stored_endpoint(secret)
         for ref, secret in secrets.items()
+        if credentials.read(Seen(Visibility.PRESENT, secret), name=ref.name, namespace=namespace).access
     }
-    return {name: reading.access for name, reading in readings.items() if reading.access}
+
+
+async def _served_by_others(cluster: Cluster, infra: InfraCluster, tenant_id: str) -> dict[str, str]:
+    """Return the hosts that the DPUs of other resources serve in this tenant, each with that resource's name."""
+    others = [each for each in infra.others if tenant_id and cluster_identity.recorded_id(each) == tenant_id]
+    owners = {node_env_ref(each["metadata"]["namespace"]): full_name(each) for each in others}
+    found = await existing(cluster, list(owners))
+    return {each.tenant_node: owners[ref] for ref, obj in found.items() for each in assignments(obj).values()}
 
 
 async def existing(cluster: Cluster, refs: list[Ref]) -> dict[Ref, Obj]:

@@ -1,8 +1,9 @@
 """Computes what `add-tenant` checks and writes in each cluster."""
 
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
 
+from dpu_operator.commands.add_tenant.admission import Admission, Consent, decide
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.common.snapshot import OPERATOR, Installed
@@ -12,12 +13,11 @@ from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
 from dpu_operator.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import list_at, text_at
+from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.objects import ref_of
 from dpu_operator.plan.diff import differences
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import node_user
-from dpu_operator.plan.tenant import node_identity
+from dpu_operator.plan.tenant import cluster_identity, node_identity
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared.errors import UserError
 
@@ -39,15 +39,23 @@ class Clusters:
     """The OVNKubeConfig, if it exists already."""
     dpu_role: Obj | None = None
     """The ClusterRole of the DPUs' account in the tenant, if it exists already."""
+    served_by_others: Mapping[str, str] = field(default_factory=dict)
+    """Host → the other resource whose DPU serves it."""
+
+    @property
+    def replaced_id(self) -> str:
+        """The recorded ID of the tenant if this is a rebuilt one, otherwise ''."""
+        recorded = cluster_identity.recorded_id(self.infra.config)
+        return recorded if recorded != cluster_identity.tenant_id(self.tenant) else ""
 
 
 @dataclass(frozen=True, slots=True)
 class Setup:
     """The objects for both clusters, in the order in which they are applied."""
 
-    hosts: tuple[str, ...]
+    admission: Admission
     """The tenant nodes that the DPUs may act for. Empty without node identity, where the account is not limited."""
-    new_hosts: tuple[str, ...]
+    warnings: tuple[str, ...]
     node_identity: bool
     in_tenant: tuple[Obj, ...]
     in_infra: tuple[Obj, ...]
@@ -86,38 +94,37 @@ def blockers(clusters: Clusters) -> list[Prerequisite]:
     return [line for line in checks(clusters) if line.name in needed and line.state is CheckState.MISSING]
 
 
-def setup(stated: Obj, clusters: Clusters) -> Setup:
+def setup(stated: Obj, clusters: Clusters, consent: Consent) -> Setup:
     """Return the objects to apply in both clusters. `stated` is the OVNKubeConfig from the file, without defaults."""
     infra, tenant, detection = clusters.infra, clusters.tenant, detect(clusters.tenant)
     uses_identity = node_identity.find(tenant, detection).webhook is not node_identity.Webhook.OFF
     mapped, unmapped = find_hosts(infra, tenant)
-    admitted = set(_admitted_hosts(clusters.dpu_role))
-    hosts = admitted | {host.name for host in mapped} if uses_identity else set()
+    admission = decide(infra, tenant, clusters.dpu_role, consent) if uses_identity else Admission()
     purpose = build_purpose(
         infra.config,
         detection.version,
-        hosts,
+        admission.hosts,
         node_identity=uses_identity,
         card_macs=bool(tenant.card_macs and unmapped),
         maintenance=_needs_maintenance(infra.config) or _needs_maintenance(clusters.resource),
     )
     metadata = {key: value for key, value in stated["metadata"].items() if key in _STATED_METADATA}
+    resource = _object(OVN_KUBE_CONFIG.api_version, OVN_KUBE_CONFIG.kind, metadata, spec=stated["spec"])
+    if clusters.replaced_id:
+        resource = cluster_identity.accepting(resource, cluster_identity.tenant_id(tenant))
+    shared = (
+        f"{name_of(host.dpu)} is mapped to {host.name}, which a DPU of {other} serves. Correct one of the mappings."
+        for host in mapped
+        if (other := clusters.served_by_others.get(host.name))
+    )
     return Setup(
-        hosts=tuple(sorted(hosts)),
-        new_hosts=tuple(sorted(hosts - admitted)),
+        admission=admission,
+        warnings=(*admission.warnings, *shared),
         node_identity=uses_identity,
         in_tenant=tuple(tenant_rbac.objects(purpose)),
         in_infra=tuple(_infra_objects(infra.namespace, clusters.installed)),
-        resource=_object(OVN_KUBE_CONFIG.api_version, OVN_KUBE_CONFIG.kind, metadata, spec=stated["spec"]),
+        resource=resource,
     )
-
-
-def _admitted_hosts(role: Obj | None) -> Iterator[str]:
-    """Yield the hosts that are already admitted. They stay, because DPUs of another resource may serve them."""
-    for rule in list_at(role, "rules"):
-        if "users" in (rule.get("resources") or ()):
-            names = rule.get("resourceNames") or ()
-            yield from (name.removeprefix(node_user("")) for name in names if name.startswith(node_user("")))
 
 
 def _needs_maintenance(config: Obj | None) -> bool:

@@ -32,7 +32,7 @@ from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches import dpu_permissions, drain_permissions
 from dpu_operator.plan.nodes import mac_addresses
-from dpu_operator.plan.tenant.infra_itself import without_infra
+from dpu_operator.plan.tenant.cluster_identity import verified
 from dpu_operator.reasons import known_reason
 from dpu_operator.registry.access.sources import Sources
 from dpu_shared import console
@@ -141,7 +141,7 @@ async def _tenant(
         async with Cluster(access) as cluster:
             seen = await snapshot.tenant_cluster(cluster, namespace=namespace, card_macs=by_mac)
             seen = await networks.with_networks(cluster, seen)
-        tenant = without_infra(seen, infra.nodes)
+        tenant = verified(seen, infra)
         infra = await _with_permissions(infra, tenant, of_dpus or Reading(tenant.credential, access))
         wanted = bool(prerequisites.drain_lines(infra, DrainPermissions()))
         drains = prerequisites.drain_lines(infra, await drain_permissions.read(access)) if wanted else []

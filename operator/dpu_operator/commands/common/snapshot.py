@@ -39,7 +39,7 @@ from dpu_operator.observe.once import listed, seen
 from dpu_operator.observe.registries import PULL_SECRET
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, WRITTEN_KINDS, infra_node, tenant_node
-from dpu_operator.plan.tenant.infra_itself import without_infra
+from dpu_operator.plan.tenant import cluster_identity
 from dpu_shared.errors import UserError
 
 OPERATOR = "dpu-network-operator"
@@ -181,7 +181,18 @@ async def tenant_cluster(cluster: Cluster, *, namespace: str, card_macs: bool) -
     return clusters.tenant_cluster(source, namespace=namespace, credential=credential, link=TenantLink(LinkState.UP))
 
 
-def reject_infra(tenant: TenantCluster, infra: InfraCluster) -> None:
-    """Raise a UserError if both kubeconfigs lead to the same cluster."""
-    if problem := without_infra(tenant, infra.nodes).credential.problem:
+def require_tenant(tenant: TenantCluster, infra: InfraCluster) -> None:
+    """Raise a UserError unless the cluster that was read as the tenant is the resource's tenant."""
+    if problem := cluster_identity.infra_itself(tenant, infra):
         raise UserError(problem, "Give the tenant's kubeconfig with --kubeconfig, and infra's with --infra.")
+    if problem := cluster_identity.other_tenant(tenant, infra):
+        raise UserError(
+            problem,
+            "Give that tenant's kubeconfig with --kubeconfig. If the tenant was rebuilt, accept the new cluster with "
+            "`dpu-operator add-tenant --rebuilt`.",
+        )
+    if not cluster_identity.is_expected(infra.config, cluster_identity.tenant_id(tenant)):
+        raise UserError(
+            f"The cluster of --kubeconfig has no readable ID, so it may not be the tenant of {infra.owner}.",
+            "Use the kubeconfig of the tenant's administrator, who may read ClusterVersion version.",
+        )

@@ -14,6 +14,7 @@ from typing import Any
 from dpu_operator import __version__
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.snapshot import OPERATOR
+from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.gather.destinations import Destination, check_unused, destination
 from dpu_operator.commands.gather.observe import objects, outputs
@@ -81,7 +82,7 @@ async def _gather(arguments: argparse.Namespace) -> int:
         with user_errors(access, "read the whole cluster"):
             known = await _read(cluster, arguments.tenant or "", now)
         if arguments.tenant_kubeconfig:
-            await _read_hosts(known, admin_access(arguments.tenant_kubeconfig))
+            await _read_hosts(known, tenant_admin_access(arguments.tenant_kubeconfig))
         chosen, left_out = _chosen(known.dpus, arguments.dpu, arguments.max_dpus)
         redaction = _redaction(known, hide=arguments.hide_names)
         with destination(place) as to:

@@ -5,6 +5,7 @@ import asyncio
 from collections import Counter
 from pathlib import Path
 
+from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts import observer
 from dpu_operator.commands.hosts.plan import standing
@@ -30,7 +31,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 async def _read(arguments: argparse.Namespace) -> list[Standing]:
-    config, tenant = load_config(Path(arguments.filename)), admin_access(arguments.kubeconfig)
+    config, tenant = load_config(Path(arguments.filename)), tenant_admin_access(arguments.kubeconfig)
     async with observer.connect(config, tenant, admin_access(arguments.infra, arguments.context or "")) as clusters:
         seen = await clusters.observe()
         names = {*seen.dpus, *seen.marked_hosts}

@@ -9,6 +9,7 @@ from pathlib import Path
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.prompt import require_confirmation
+from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts import observe as observed
@@ -36,7 +37,7 @@ _NEVER_PRUNE = {
 def main(arguments: argparse.Namespace) -> int:
     """Print or apply the objects. Return 3 if a host cannot be prepared."""
     config = load_config(Path(arguments.filename))
-    tenant = admin_access(arguments.kubeconfig)
+    tenant = tenant_admin_access(arguments.kubeconfig)
     infra, side = asyncio.run(read_clusters(admin_access(arguments.infra, arguments.context or ""), tenant, config))
     found = plan(infra, side, ip_forwarding=arguments.ip_forwarding, networks=arguments.primary_networks)
     obstacles = (*found.obstacles, *unserved(found.objects, side))
@@ -68,7 +69,7 @@ async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[Inf
     """Read both clusters.
 
     Raises:
-        UserError: a cluster is unreachable or rejects a request, or the tenant is the infra cluster.
+        UserError: a cluster is unreachable or rejects a request, or the tenant is not the resource's.
 
     """
     with user_errors(infra, "list nodes and ovnkubeconfigs"):
@@ -77,7 +78,7 @@ async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[Inf
     with user_errors(tenant, "read the whole cluster", which="tenant"):
         async with Cluster(tenant) as cluster:
             side = await observed.read_tenant(cluster, namespace=config["spec"]["tenantNamespace"])
-    snapshot.reject_infra(side.tenant, found)
+    snapshot.require_tenant(side.tenant, found)
     return found, side
 
 

@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from dpu_operator.commands.common.prompt import require_confirmation
+from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts import observer, progress
 from dpu_operator.commands.hosts.observer import Observer
@@ -31,7 +32,7 @@ _Connect = Callable[[], contextlib.AbstractAsyncContextManager[Observer]]
 def main(arguments: argparse.Namespace) -> int:
     """Check all hosts, prompt for confirmation, and carry out their transitions. Return the exit code."""
     infra = None if arguments.hand_over is None else admin_access(arguments.infra, arguments.context or "")
-    config, tenant = load_config(Path(arguments.filename)), admin_access(arguments.kubeconfig)
+    config, tenant = load_config(Path(arguments.filename)), tenant_admin_access(arguments.kubeconfig)
     connect, output = partial(observer.connect, config, tenant, infra), Output(arguments)
     verify = True if output.several and arguments.verify is None else arguments.verify
     transitions = asyncio.run(_check(connect, arguments, verify=verify))

@@ -93,7 +93,7 @@ class Observer:
                 await self._read_rendered({pool_state.target(side.live.get(POOL_REF, {})), *current})
         infra = await self._read_infra(self._infra) if self._infra else None
         if infra is not None:
-            snapshot.reject_infra(side.tenant, infra)
+            snapshot.require_tenant(side.tenant, infra)
         return Observation(side, nodes, dict(zip(present, pods, strict=True)), dict(self._rendered), infra)
 
     async def readiness(self, host: HostState, dpu: ServingDpu, inventory: Inventory) -> tuple[ServingDpu, Readiness]:

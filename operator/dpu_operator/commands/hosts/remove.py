@@ -6,6 +6,7 @@ from pathlib import Path
 
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.prompt import require_confirmation
+from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts import observer
 from dpu_operator.commands.hosts.plan import removal
@@ -13,13 +14,12 @@ from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.kinds import SRIOV_POLICY, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_shared import console
 
 
 def main(arguments: argparse.Namespace) -> int:
     """Show what would be removed, prompt, and remove it. Return 3 if a host depends on it."""
-    config, tenant = load_config(Path(arguments.filename)), admin_access(arguments.kubeconfig)
+    config, tenant = load_config(Path(arguments.filename)), tenant_admin_access(arguments.kubeconfig)
     seen = asyncio.run(_observe(config, tenant))
     if _is_rejected(seen):
         return 3

@@ -6,6 +6,7 @@ import json
 import shlex
 
 from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.hosts.plan.names import ADMISSION
 from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE
 from dpu_operator.commands.hosts.plan.virtual_functions import (
@@ -17,7 +18,6 @@ from dpu_operator.commands.hosts.plan.virtual_functions import (
 )
 from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, NAMESPACE, STATEFUL_SET
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.fields import labels_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import once
@@ -52,7 +52,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 async def _patch(kubeconfig: str, ref: Ref, *, undo: bool) -> object:
-    access = admin_access(kubeconfig)
+    access = tenant_admin_access(kubeconfig)
     with user_errors(access, f"get {ref.kind.plural}", which="tenant"):
         async with Cluster(access) as cluster:
             try:

@@ -2,18 +2,20 @@
 
 The `kubernetes` package resolves the server, the TLS settings and the credential: files, embedded data, exec plugins,
 OIDC and basic authentication. The code here covers what the package lacks or does differently from kubectl, and says
-so in each case. These files are trusted; a tenant's kubeconfig goes through `vetting` instead.
+so in each case. These files are trusted; a kubeconfig in a Secret goes through `vetting` instead.
 """
 
 import copy
 import datetime as dt
 import logging.handlers
 import os
+import re
+import shlex
 import shutil
 import ssl
 import tempfile
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -29,25 +31,31 @@ from dpu_operator.kube.kubeconfig import certificates, vetting
 from dpu_operator.kube.kubeconfig.own_cluster import in_a_pod, pod_access, pod_namespace
 from dpu_operator.kube.login import Credential, Login
 from dpu_operator.kube.proxies import read_proxies
+from dpu_operator.model.fields import list_at, text_at
 from dpu_shared import kubeconfig
 from dpu_shared.errors import UserError
 
 _PATH_FIELDS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 _STATIC_CREDENTIALS = {"token", "tokenFile", "username", "client-certificate", "client-certificate-data"}
 _LOG_IN = "Check that `kubectl get nodes` works with it, and log in again."
+_SECRET_OPTION = re.compile(r"\A(--[a-z-]*(?:secret|password|token)=)[\w.~+/=-]+\Z")
+"""An argument such as kubelogin's --oidc-client-secret. A value that could hide code does not match."""
 _CONTEXTS_SHOWN = 10
 _TMPFS = "/dev/shm"  # noqa: S108 - only the parent of a private folder
 _LOADING = threading.Lock()
 """Renewals run in threads. The package caches its temporary files globally, and plugins share the terminal."""
 
 
-def admin_access(paths: str | None, context: str = "", *, lasting: bool = False) -> Access:
+def admin_access(
+    paths: str | None, context: str = "", *, lasting: bool = False, announce: Callable[[str], None] = lambda _: None
+) -> Access:
     """Return the server and identity that kubectl would use.
 
     Args:
         paths: one or more kubeconfigs, as in `$KUBECONFIG`. Default: `~/.kube/config`, else the pod's ServiceAccount.
         context: the context to use instead of the current one.
         lasting: for the operator, which neither renews its credential nor repeats requests. Plugins are rejected.
+        announce: called beforehand with the program that the kubeconfig runs, or the file whose content it sends.
 
     Raises:
         UserError: there is no usable kubeconfig.
@@ -56,6 +64,8 @@ def admin_access(paths: str | None, context: str = "", *, lasting: bool = False)
     selected = _select(paths, context)
     if selected is None:
         return pod_access() if lasting else pod_access().with_retries()
+    for use in _local_uses(selected["user"]):
+        announce(use)
     source = _Source(selected, context)
     access = source.load(lasting=lasting)
     if lasting:
@@ -99,6 +109,17 @@ class _Source:
 
 def _credential(access: Access) -> Credential:
     return Credential(access.auth_scheme, access.token, access.pair_pem, access.tls_context(), access.expires)
+
+
+def _local_uses(user: Obj) -> Iterator[str]:
+    if "tokenFile" in user:
+        yield f"sends the content of {user['tokenFile']} to its server"
+    if "exec" in user and not user.keys() & _STATIC_CREDENTIALS:
+        plugin = user["exec"]
+        # A variable such as LD_PRELOAD can choose code too. Its value may be a secret.
+        variables = [f"{text_at(each, 'name')}=…" for each in list_at(plugin, "env")]
+        words = (_SECRET_OPTION.sub(r"\1…", str(word)) for word in (plugin.get("command"), *list_at(plugin, "args")))
+        yield f"runs {' '.join([*variables, shlex.join(words)])}"
 
 
 def admin_namespace(paths: str | None, context: str = "") -> str:

@@ -38,6 +38,7 @@ from dpu_operator.observe.watches.starting_pods import StartingPods
 from dpu_operator.observe.watches.tenant import ONLY_SHOWN, TenantWatches
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
+from dpu_operator.plan.tenant.cluster_identity import cluster_id, is_expected, tenant_id
 from dpu_operator.registry.resolver import Resolver
 
 SYNC_TIMEOUT = 15.0
@@ -277,6 +278,12 @@ class ResourceWatches:
             return max(0.0, SYNC_TIMEOUT - (now - max(pending)))
         return 0.0
 
+    @property
+    def verified_client(self) -> Cluster | None:
+        """The client for the tenant, or None unless its kubeconfig is known to point to the resource's tenant."""
+        found = cluster_id(self.tenant_object(TenantKey.CLUSTER_VERSION))
+        return self.tenant.client if self.tenant and is_expected(self.config, found) else None
+
     def tenant_object(self, key: TenantKey) -> Obj | None:
         """Return a tenant object, if it has been read with the current credential."""
         return self.tenant.object(key) if self.tenant else None
@@ -291,6 +298,11 @@ class ResourceWatches:
                 link=before.link if self._credential.usable else UNSEEN_TENANT.link,
             )
         now = self.tenant.cluster(self._credential)
+        # A new kubeconfig may point to another cluster, so the objects of both must not be mixed.
+        if now.seen(TenantKey.CLUSTER_VERSION).visibility is Visibility.UNSEEN and tenant_id(before):
+            return dataclasses.replace(before, credential=self._credential, link=now.link)
+        if tenant_id(now) != tenant_id(before):
+            before = UNSEEN_TENANT
         older = {k: seen for k, seen in before.objects.items() if now.seen(k).visibility is Visibility.UNSEEN}
         nodes = before if now.nodes_visibility is Visibility.UNSEEN else now
         return dataclasses.replace(

@@ -178,6 +178,7 @@ def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition
 def _check_usable(secret: str, credential: Credential, now: dt.datetime) -> Condition | None:
     if credential.problem:
         reason = Reason.SECRET_NOT_FOUND if credential.seen is Visibility.ABSENT else Reason.KUBECONFIG_REFUSED
+        reason = Reason.WRONG_TENANT if credential.other_tenant else reason
         return _invalid(reason, f"{_capitalized(credential.problem)} {_capitalized(credential.hint)}".strip())
     match credential.seen:
         case Visibility.ABSENT:

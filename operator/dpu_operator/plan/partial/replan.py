@@ -21,7 +21,7 @@ from dpu_operator.plan.layout import Layout, build_layout, operand
 from dpu_operator.plan.partial import layout_inputs
 from dpu_operator.plan.partial.selection import Selection
 from dpu_operator.plan.pods import rollout, serving
-from dpu_operator.plan.tenant.infra_itself import without_infra
+from dpu_operator.plan.tenant.cluster_identity import verified
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,7 +42,7 @@ class Basis:
 
 def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tuple[TenantPlan, Basis | None]:
     """Plan for all DPUs. Also return what later partial plans can reuse, or None if the next plan must be full too."""
-    if not _in_service(infra) or conflict(infra) or without_infra(tenant, infra.nodes) is not tenant:
+    if not _in_service(infra) or conflict(infra) or verified(tenant, infra) is not tenant:
         return compose.plan(infra, tenant, tree=tree), None
     layout = build_layout(infra, tenant)
     plan, situation, evaluation = compose.with_layout(layout, infra, tenant, tree=tree)

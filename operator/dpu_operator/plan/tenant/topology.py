@@ -169,8 +169,18 @@ def _unread_problem(tenant: TenantCluster) -> Problem | None:
     # wait until it has been read, or the version could change a moment later.
     if tenant.seen(TenantKey.DPU_HOST_DAEMON_SET).visibility is Visibility.UNSEEN:
         return visibility_problem(TenantKey.DPU_HOST_DAEMON_SET, Visibility.UNSEEN)
+    if tenant.unidentified:
+        return (
+            visibility_problem(TenantKey.CLUSTER_VERSION, tenant.seen(TenantKey.CLUSTER_VERSION).visibility) or _NO_ID
+        )
     return None
 
+
+_NO_ID = Problem(
+    Reason.TENANT_OBJECTS_INCOMPLETE,
+    "The cluster has no ClusterVersion with a spec.clusterID, so it is not known to be the tenant in status.tenantID.",
+    "Check that the kubeconfig points to the tenant.",
+)
 
 _NOT_FOUND = Problem(
     Reason.OVN_KUBERNETES_NOT_FOUND,

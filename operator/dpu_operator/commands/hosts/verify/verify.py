@@ -11,6 +11,7 @@ from pathlib import Path
 
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts.plan.mapped import find_hosts
 from dpu_operator.commands.hosts.verify import diagnosis, offload, plan, traffic
@@ -72,7 +73,7 @@ def has_passed(lines: list[Line]) -> bool:
 def main(arguments: argparse.Namespace) -> int:
     """Verify each host in turn. Return 3 if a check has failed."""
     config = load_config(Path(arguments.filename))
-    infra, tenant = admin_access(arguments.infra, arguments.context or ""), admin_access(arguments.kubeconfig)
+    infra, tenant = admin_access(arguments.infra, arguments.context or ""), tenant_admin_access(arguments.kubeconfig)
     try:
         results = asyncio.run(_verify_all(infra, tenant, config, arguments))
     except asyncio.CancelledError:
@@ -115,7 +116,7 @@ async def _read_clusters(
     with user_errors(tenant_client.access, _PERMISSIONS, which="tenant"):
         namespace = config["spec"]["tenantNamespace"]
         tenant = await snapshot.tenant_cluster(tenant_client, namespace=namespace, card_macs=True)
-    snapshot.reject_infra(tenant, infra)
+    snapshot.require_tenant(tenant, infra)
     return Verifier(
         infra_client, tenant_client, infra, tenant, arguments.timeout or plan.START_SECONDS, dict(arguments.label)
     )

@@ -4,10 +4,11 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.commands.add_tenant import kubeconfigs, plan
+from dpu_operator.commands.add_tenant import plan
+from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.commands.common.snapshot import Installed
-from dpu_operator.kube.access import Access
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.plan.tenant.cluster_identity import ACCEPT_ANNOTATION, tenant_id
 from dpu_shared.errors import UserError
 from tests.unit.operator.worlds import NAMESPACE, healthy
 from tools.lab.stage import config
@@ -15,7 +16,6 @@ from tools.lab.stage import config
 HOSTS = ("dpu-host-0", "dpu-host-1", "dpu-host-2")
 RUNNING = Installed(lease=Visibility.PRESENT, holder="pod x", may_not_read=("secrets",), may_pull=True, refusal="")
 WEBHOOK = Seen(Visibility.PRESENT, {"webhooks": [{"name": "node.network-node-identity.openshift.io"}]})
-ADMIN = Access("https://api.tenant.example.com:6443", "CA")
 
 
 def clusters(webhook=WEBHOOK, hosts=HOSTS, **changes):
@@ -27,7 +27,7 @@ def clusters(webhook=WEBHOOK, hosts=HOSTS, **changes):
 
 
 def setup(found):
-    return plan.setup(config(NAMESPACE), found)
+    return plan.setup(config(NAMESPACE), found, Consent(confirms_new=True))
 
 
 def names(objects):
@@ -36,22 +36,12 @@ def names(objects):
 
 def test_mapped_hosts_are_admitted():
     result = setup(clusters())
-    assert (result.hosts, result.new_hosts) == (HOSTS, HOSTS)
-
-
-def test_host_that_does_not_exist_is_not_admitted():
-    assert setup(clusters(hosts=HOSTS[:2])).hosts == HOSTS[:2]
-
-
-def test_admitted_hosts_keep_their_permission():
-    role = {"rules": [{"resources": ["users"], "resourceNames": ["system:node:other", f"system:node:{HOSTS[0]}", "x"]}]}
-    result = setup(clusters(dpu_role=role))
-    assert (result.hosts, result.new_hosts) == ((*HOSTS, "other"), HOSTS[1:])
+    assert (result.admission.hosts, result.admission.new, result.warnings) == (HOSTS, HOSTS, ())
 
 
 def test_tenant_without_node_identity_gets_no_impersonation():
     result = setup(clusters(webhook=Seen(Visibility.ABSENT)))
-    assert (result.node_identity, result.hosts) == (False, ())
+    assert (result.node_identity, result.admission.hosts) == (False, ())
     assert ("ClusterRole", "dpu-ovnkube") not in names(result.in_tenant)
 
 
@@ -70,7 +60,7 @@ def test_working_binding_is_left_alone(may_not_read, bound):
 def test_exported_resource_is_applied_without_server_fields():
     exported = config(NAMESPACE) | {"status": {}}
     exported["metadata"] |= {"resourceVersion": "7", "uid": "u"}
-    assert plan.setup(exported, clusters()).resource == config(NAMESPACE)
+    assert plan.setup(exported, clusters(), Consent()).resource == config(NAMESPACE)
 
 
 def test_operators_own_namespace_is_rejected():
@@ -109,24 +99,13 @@ def test_changed_and_removed_fields_are_shown():
     assert plan.resource_changes(config(), live, live) == ()
 
 
-def test_another_address_needs_the_server_option():
-    stored = Access("https://api-int.tenant.example.com:6443", "old", proxy_url="http://proxy.example.com:3128")
-    with pytest.raises(UserError, match="points to api-int"):
-        kubeconfigs.endpoint(ADMIN, None, stored)
-    assert kubeconfigs.endpoint(ADMIN, stored.server, stored)["proxy-url"] == stored.proxy_url
-    assert kubeconfigs.endpoint(ADMIN, ADMIN.server, stored) == {
-        "server": ADMIN.server,
-        "certificate-authority-data": "Q0E=",
-    }
+def test_rebuilt_tenant_is_accepted_by_annotation():
+    found = clusters()
+    assert "annotations" not in setup(found).resource["metadata"]
+    found.infra.config["status"]["tenantID"] = "old"
+    assert setup(found).resource["metadata"]["annotations"] == {ACCEPT_ANNOTATION: tenant_id(found.tenant)}
 
 
-def test_administrators_proxy_is_not_copied():
-    assert "proxy-url" not in kubeconfigs.endpoint(
-        dataclasses.replace(ADMIN, proxy_url="http://localhost:3128"), None, None
-    )
-
-
-@pytest.mark.parametrize("changes", [{"insecure": True}, {"server": "http://localhost:8001"}])
-def test_unverified_server_is_rejected(changes):
-    with pytest.raises(UserError, match="does not verify"):
-        kubeconfigs.endpoint(dataclasses.replace(ADMIN, **changes), None, None)
+def test_host_that_another_resource_serves_is_reported():
+    (warning,) = setup(clusters(served_by_others={HOSTS[1]: "other/cluster", "far": "other/cluster"})).warnings
+    assert f"{HOSTS[1]}, which a DPU of other/cluster serves" in warning

@@ -1,0 +1,101 @@
+"""Decides which tenant nodes the DPUs' account may impersonate.
+
+A DPU can write its own Node's annotations, including the name of its host and the MAC addresses. The account then acts
+as that node's kubelet, and gets the Secrets and tokens of its pods. So a DPU's claim alone admits nothing.
+"""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+
+from dpu_operator.commands.hosts.plan.mapped import Host, find_hosts
+from dpu_operator.commands.hosts.plan.refusals import CONTROL_PLANE
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import labels_of, list_at, name_of
+from dpu_operator.model.prose import listed
+from dpu_operator.model.shell import quoted
+from dpu_operator.plan.nodes import mac_addresses
+from dpu_operator.plan.nodes.overrides import TENANT_NODE_VARIABLE, override_variables
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import node_user
+from dpu_shared.errors import UserError
+
+
+@dataclass(frozen=True, slots=True)
+class Consent:
+    """What the administrator has decided about hosts."""
+
+    admit: Collection[str] = ()
+    remove: Collection[str] = ()
+    confirms_new: bool = False
+    """Whether the administrator confirms the list of new hosts as a whole."""
+
+
+@dataclass(frozen=True, slots=True)
+class Admission:
+    """The admitted hosts, and how they differ from those in the tenant's role. All names are sorted."""
+
+    hosts: tuple[str, ...] = ()
+    new: tuple[str, ...] = ()
+    removed: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+def decide(infra: InfraCluster, tenant: TenantCluster, role: Obj | None, consent: Consent) -> Admission:
+    """Return the hosts to admit. `role` is the DPUs' ClusterRole in the tenant, if it exists.
+
+    Raises:
+        UserError: `consent` names a node that can't be admitted.
+
+    """
+    before = set(admitted_hosts(role))
+    mapped = {host.name: host for host in find_hosts(infra, tenant)[0]}
+    control_plane = {name_of(node) for node in tenant.nodes if any(each in labels_of(node) for each in CONTROL_PLANE)}
+    for name in consent.admit:
+        if name in control_plane:
+            raise UserError(f"{name} is a control plane node, which is never admitted.", "Map its DPU to a worker.")
+        if name not in mapped:
+            raise UserError(f"No DPU is mapped to {name}.", "`dpu-operator status` shows each DPU's host.")
+    hosts = (before | set(consent.admit)) - control_plane - set(consent.remove)
+    warnings = []
+    for name, host in mapped.items():
+        claim = f"{name_of(host.dpu)} is mapped to {name}, which is not admitted"
+        option = f"If that is its host, add --admit {quoted(name)}."
+        if name in control_plane:
+            warnings.append(f"{claim}: it is a control plane node. Correct the mapping, and check who has set it.")
+        elif name in hosts or name in consent.remove:
+            continue
+        elif _is_contradicted(host, tenant):
+            warnings.append(f"{claim}: the tenant reports other MAC addresses for that host's card. {option}")
+        elif consent.confirms_new or _is_mapped_by_administrator(host, infra):
+            hosts.add(name)
+        else:
+            warnings.append(f"{claim}: a DPU can make that claim itself. {option}")
+    # These stay, because a card may be under repair, or a DPU of another resource may serve them.
+    if idle := sorted(hosts - mapped.keys()):
+        warnings.append(
+            f"The DPUs may act for {listed(idle, 20)}, but no DPU of {infra.owner} is mapped there. "
+            "Remove a host that needs no DPU with --remove-host."
+        )
+    if unknown := sorted(set(consent.remove) - before - mapped.keys()):
+        warnings.append(f"--remove-host has no effect on {listed(unknown, 20)}: not among the admitted hosts.")
+    return Admission(
+        tuple(sorted(hosts)), tuple(sorted(hosts - before)), tuple(sorted(before - hosts)), tuple(warnings)
+    )
+
+
+def admitted_hosts(role: Obj | None) -> Iterator[str]:
+    for rule in list_at(role, "rules"):
+        if "users" in (rule.get("resources") or ()):
+            names = rule.get("resourceNames") or ()
+            yield from (name.removeprefix(node_user("")) for name in names if name.startswith(node_user("")))
+
+
+def _is_contradicted(host: Host, tenant: TenantCluster) -> bool:
+    """Return whether the host's SR-IOV operator reports another card than the DPU's agent does."""
+    claimed, found = mac_addresses.reported(host.dpu), tenant.card_macs.get(host.name)
+    return bool(claimed and found and claimed.isdisjoint(found))
+
+
+def _is_mapped_by_administrator(host: Host, infra: InfraCluster) -> bool:
+    """Return whether ConfigMap env-overrides, which no DPU can write, has this mapping."""
+    return override_variables(infra.env_overrides.object, name_of(host.dpu)).get(TENANT_NODE_VARIABLE) == host.name
