@@ -367,6 +367,45 @@ async def test_switch_to_infra_kubeconfig_changes_only_status(monkeypatch):
         assert stage.writes() == written
 
 
+def other_tenant(stage, *, hold=()):
+    """Add a tenant with another ID, other settings and no Nodes. Its lists of the kinds in `hold` never return."""
+    objects = [copy.deepcopy(obj) for obj in tenant_objects() if obj["kind"] != "Node"]
+    for obj in objects:
+        if obj["metadata"]["name"] in ("ovnkube-config", "kube-root-ca.crt"):
+            obj["data"]["of"] = "other"
+        if obj["kind"] == "ClusterVersion":
+            obj["spec"]["clusterID"] = "other"
+    server = stage.tenants["https://other.example:6443"] = ApiServer(objects, host="other.example:6443")
+    listed = server.list
+
+    async def held(kind, *args, **options):
+        if kind in hold:
+            await asyncio.Event().wait()
+        return await listed(kind, *args, **options)
+
+    server.list = held
+    return server
+
+
+@pytest.mark.parametrize("hold", [(), (TenantKey.CLUSTER_VERSION.kind,)], ids=["identified", "unidentified"])
+async def test_switch_to_another_tenant_and_back_changes_only_status(monkeypatch, hold):
+    async with opened(monkeypatch) as stage:
+        await stage.start()
+        await stage.settled()
+        monkeypatch.setattr(resource_watches, "SYNC_TIMEOUT", 0.05)
+        written, other = stage.writes(), other_tenant(stage, hold=hold)
+        stage.replace_kubeconfig(kubeconfig("https://other.example:6443"))
+        await stage.until(lambda: len(stage.feeds) == 2 and stage.session.watches.tenant.nodes.settled)
+        stage.edit(other, TENANT_CONFIG, lambda obj: obj["data"].update({"more": "x"}))
+        await stage.until(lambda: "more" in stage.session.watches.tenant_object(TenantKey.OVNKUBE_CONFIG)["data"])
+        await stage.until(lambda: hold or stage.condition("TenantCredentialsValid") == ("False", "WrongTenant"))
+        await stage.quiet()
+        stage.replace_kubeconfig(kubeconfig(token="new"))
+        await stage.until(lambda: len(stage.feeds) == 3 and stage.session.watches.verified_client)
+        await stage.settled()
+        assert stage.writes() == written
+
+
 async def test_old_state_is_kept_while_new_server_is_silent(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()

@@ -112,7 +112,7 @@ class ResourceWatches:
         """How the current watches exceeded the tenant's budget. Cleared when `refresh` has closed them."""
         self._suspended_until = 0.0
         self._leases = HealthLeases()
-        self._starting_pods = StartingPods(controller.tenant_client, functools.partial(on_tenant, None, None))
+        self._starting_pods = StartingPods(functools.partial(on_tenant, None, None))
 
     def _watch_namespace(self, kinds: Iterable[Kind], pods: str) -> ObjectStore:
         """Watch these kinds, and the pods that match the selector. Return the pods' store."""
@@ -178,7 +178,7 @@ class ResourceWatches:
         tenant = self.tenant
         same_namespace = tenant is not None and tenant.namespace == self._tenant_namespace
         if tenant and _same(reading.access, tenant.access) and same_namespace:
-            if tenant.nodes.settled and self._before.nodes:
+            if tenant.settled and self._before.nodes:
                 self._before = dataclasses.replace(self._before, nodes=())  # superseded, and large
             return
         if tenant:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 from dpu_operator.kinds import POD, Obj
 from dpu_operator.kube.access import Access
+from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.model.objects import STARTING
 from dpu_operator.observe.scope import host_pod
@@ -22,13 +23,11 @@ class StartingPods:
     own: exceeding it skips the poll instead of suspending the tenant.
 
     Args:
-        connect: returns a new client for the tenant.
         on_change: called when the result differs from the previous one.
 
     """
 
-    def __init__(self, connect: Callable[[Access], Cluster], on_change: Callable[[], None]) -> None:
-        self._connect = connect
+    def __init__(self, on_change: Callable[[], None]) -> None:
         self._on_change = on_change
         self._polled_at = -AGE
         self._task: asyncio.Task[None] | None = None
@@ -44,7 +43,7 @@ class StartingPods:
 
     async def _poll(self, tenant: Access) -> None:
         try:
-            async with self._connect(tenant) as client:
+            async with Cluster(tenant, budget=TenantBudget()) as client:
                 pods, _ = await client.list(POD, fields=STARTING, limit=LIMIT, keep=host_pod)
         except ClusterError:
             return  # an outage is reported elsewhere
