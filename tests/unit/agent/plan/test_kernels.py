@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from dpu_agent.model.decision import Stage
-from dpu_agent.model.observation import EswitchMode
+from dpu_agent.model.observation import EswitchMode, Flavour, Port
 from dpu_agent.model.steps import AddPort, SetSwitchdev
 from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.card import card_report
@@ -19,8 +19,10 @@ from tests.unit.agent.worlds import (
     auxiliary,
     early_boot,
     first_boot,
+    function_of,
     healthy,
     legacy,
+    netdev,
     ofed_names,
     on_bond,
     on_vlan,
@@ -69,6 +71,15 @@ def test_devlink_layout_changes_neither_plan_nor_report(world):
 def test_host_is_connected_with_the_auxiliary_layout():
     assert actions(plan(auxiliary(portless()))) == [AddPort("br-ex", "c1pf0hpf")]
     assert plan(auxiliary(healthy())).host_connected
+
+
+def test_host_is_connected_beside_a_scalable_function():
+    """NVIDIA's system has its own names, and creates a scalable function whose representor is on the same eswitch."""
+    world = auxiliary(renamed(portless(), "c1pf0hpf", "pf0hpf"))
+    representor = Port((3 << 16) | 0x8001, Flavour.PCI_SF, "en3f0pf0sf1", controller=0, pf=0)
+    world = with_function(world, F0, ports=(*function_of(world, F0).ports, representor))
+    world = replace(world, netdevs=(*world.netdevs, netdev("en3f0pf0sf1", 70, F0, "pf0sf1")))
+    assert actions(plan(world)) == [AddPort("br-ex", "pf0hpf")]
 
 
 @KERNELS
