@@ -29,6 +29,10 @@ disable_apparmor = true
 disable_hugetlb_controller = true
 cni.bin_dir = "/usr/lib/cni"
 registry.config_path = "/etc/containerd/certs.d"
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+runtime_type = "io.containerd.runc.v2"
+# All nodes are one user of this machine, and share its quota of 200 kernel keys (kernel.keys.maxkeys).
+options.NoNewKeyring = true
 """
 
 
