@@ -13,6 +13,7 @@ from dpu_operator.kube.budget import MEMORY, TenantBudget
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.observe.registries import registry_sources
+from dpu_operator.observe.watches.host_claims import HostClaims
 from dpu_operator.observe.watches.infra import InfraWatches
 from dpu_operator.plan.delivery.conflict import claim_of
 from dpu_operator.plan.delivery.machineconfig import Tree
@@ -63,6 +64,7 @@ class Controller:
             delivery=delivery,
         )
         self.registries = Resolver(lambda: registry_sources(self.cluster, delivery), self._wake)
+        self.claims = HostClaims(self._wake)
         self.news = asyncio.Event()
         """Set when a resource has a new plan or is deleted. The task that waits for it clears it."""
         self.drain_slots: Turns = Turns(asyncio.Lock)
@@ -140,6 +142,7 @@ class Controller:
             await reconciler.close()
         self.news.set()
         self.registries.need(uid, ())
+        self.claims.update(uid, None)
         if config := self.configs.pop(uid, None):
             self._resource_changed(config)
         if self._collection is None:
@@ -173,5 +176,5 @@ class Controller:
 def _inputs(config: Obj) -> Obj:
     meta = config["metadata"]
     watched = {key: meta.get(key) for key in _WATCHED_METADATA}
-    server, mapped = mapped_in_tenant(config)
-    return {"spec": config.get("spec"), "claim": claim_of(config), "mapped": mapped and (server, mapped), **watched}
+    mapped = mapped_in_tenant(config)
+    return {"spec": config.get("spec"), "claim": claim_of(config), "mapped": mapped.dpus and mapped, **watched}

@@ -227,6 +227,9 @@ class Reason(Explained):
     VALID = ("Valid", Course.HEALTHY, "the tenant accepts the kubeconfig, which does not expire soon")
     EXPIRES_SOON = ("ExpiresSoon", Course.PERSISTENT,
         "the kubeconfig expires on the date in the message", "[replace it](operations.md#credentials) before then")
+    RENEWAL_FAILED = ("RenewalFailed", Course.PERSISTENT,
+        "the operator could not [renew a token](operations.md#credentials), which works until the date in the message",
+        "follow the message; the operator keeps trying")
     EXPIRED = ("Expired", Course.PERSISTENT, "the kubeconfig has expired", "[replace it](operations.md#credentials)")
     UNAUTHORIZED = ("Unauthorized", Course.PERSISTENT,
         "the tenant rejects the kubeconfig: its account or token is gone",
@@ -245,7 +248,7 @@ class Reason(Explained):
         "paths, no check of the CA, …)",
         "follow the message; `dpu-operator check` warns you beforehand")
     WRONG_TENANT = ("WrongTenant", Course.PERSISTENT,
-        "the kubeconfig points to another cluster than the one in `status.tenantID`; the operator uses nothing of it",
+        "a kubeconfig is for another cluster than the one in `status.tenantID`; the operator uses nothing of it",
         "put the tenant's kubeconfig back, or [accept a rebuilt tenant](add-tenant.md#a-rebuilt-tenant)")
     CLUSTER_ADMINISTRATOR = ("ClusterAdministrator", Course.PERSISTENT,
         "the DPUs' kubeconfig works, but is a cluster administrator's: one stolen DPU gives access to the whole tenant",
@@ -287,7 +290,8 @@ class Reason(Explained):
         "the host's label has a value, so the tenant's network operator would run nothing there",
         "correct the label, as shown in the message")
     TENANT_NODE_SHARED = ("TenantNodeShared", Course.PERSISTENT,
-        "several DPUs are given one tenant node; the one that has it keeps it", "correct the others")
+        "several DPUs are given one tenant node; the one that has it keeps it, but only within one resource",
+        "correct the others")
     MAC_ADDRESS_AMBIGUOUS = ("MacAddressAmbiguous", Course.PERSISTENT,
         "several tenant nodes have the MAC addresses of a DPU's host, or several DPUs report them",
         "annotate the DPU's Node with the right tenant node")

@@ -1,8 +1,9 @@
 """The reconcile loop of one OVNKubeConfig: observe, plan, apply, report.
 
-`Reconciler.run` waits for a change and then calls `_reconcile`, which has these four steps in order. Three workers
+`Reconciler.run` waits for a change and then calls `_reconcile`, which has these four steps in order. Four workers
 write beside the loop, because it must not wait for them: `CopySync` (copies of tenant objects), `NodeNotes` (Events
-on Nodes) and `DrainWorker` (drains of hosts). `deletion.Deletion` takes over when the resource is deleted.
+on Nodes), `DrainWorker` (drains of hosts) and `TokenRenewer`. `deletion.Deletion` takes over when the resource is
+deleted.
 """
 
 import asyncio
@@ -18,6 +19,7 @@ from dpu_operator.apply.copier import Copier
 from dpu_operator.apply.copy_sync import CopySync
 from dpu_operator.apply.drains import DrainWorker, Turns
 from dpu_operator.apply.executor import Executor, Failure
+from dpu_operator.apply.token_renewer import TokenRenewer
 from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, POD, Kind, Obj
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
@@ -70,6 +72,7 @@ class Reconciler:
             post_event=lambda note, tenant: post_event(note, tenant, controller.clock()),
             wrote=self.watches.wrote,
         )
+        self._tokens = TokenRenewer(cluster, clock=controller.clock, wrote=self._wrote, on_change=self.wake)
         self.status = StatusWriter(cluster, self._throttle, clock=controller.clock, on_report=controller.news.set)
         self.running = False
         self._deletion_plan: PlanFunction | None = None
@@ -151,6 +154,7 @@ class Reconciler:
         self._notes.offer((*new_mappings, *plan.node_notes))
         if plan.host_work is not None:
             self._drains.offer(plan.host_work.steps, self.watches.verified_client)
+        self._tokens.offer(plan.renewals, self.watches.verified_client)
 
         # Report
         if not failures and (wait := self.watches.wait_for_responses(to_report=True)):
@@ -172,6 +176,7 @@ class Reconciler:
 
     async def _plan_once(self) -> tuple[InfraCluster, TenantPlan]:
         infra = await self.watches.infra_cluster()
+        infra = dataclasses.replace(infra, renewal_problems=self._tokens.problems(infra.live))
         tenant = dataclasses.replace(
             self.watches.tenant_cluster(),
             refusals=self._drains.refusals,
@@ -196,8 +201,8 @@ class Reconciler:
     def _next_wakeup(self, plan: TenantPlan) -> float | None:
         """Return the seconds until time alone changes the plan, or None if it never does."""
         delays = [delay for delay in (self.watches.suspended_for, self._throttle.throttled_for) if delay]
-        if plan.wake_at is not None:
-            delays.append(max(1.0, (plan.wake_at - self._controller.clock()).total_seconds()))
+        if moment := min(filter(None, (plan.wake_at, self._tokens.retry_at)), default=None):
+            delays.append(max(1.0, (moment - self._controller.clock()).total_seconds()))
         return min(delays, default=None)
 
     def _wrote(self, ref: Ref, obj: Obj | None) -> None:
@@ -238,6 +243,7 @@ class Reconciler:
         await self._copies.cancel()
         await self._notes.cancel()
         await self._drains.cancel()
+        await self._tokens.cancel()
 
     async def close(self) -> None:
         """Stop the loop, the watches and the writes of this resource."""
@@ -246,6 +252,7 @@ class Reconciler:
         await self._copies.close()
         await self._notes.close()
         await self._drains.close()
+        await self._tokens.cancel()
         await self.watches.close()
 
 

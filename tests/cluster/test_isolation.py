@@ -53,6 +53,22 @@ def test_token_writes_only_its_own_names(token):
         token.delete("v1/Secret", "tenant-kubeconfig", SPACE)
 
 
+def test_token_changes_only_the_kubeconfig_in_other_secrets(token):
+    def patch(**fields):
+        path = f"/api/v1/namespaces/{SPACE}/secrets/tenant-kubeconfig"
+        token.request("PATCH", path, fields, query="dryRun=All", content_type="application/merge-patch+json")
+
+    patch(data={"config": "eA=="})
+    for fields in (
+        {"data": {"other": "eA=="}},
+        {"data": None},
+        {"immutable": True},
+        {"metadata": {"labels": {"a": ""}}},
+    ):
+        with denied("its own names"):
+            patch(**fields)
+
+
 def test_policy_names_every_object_of_the_plan():
     policy = yamlfiles.everything(CHARTS / "policies/admission.yaml")[0]
     (names,) = [each["expression"] for each in policy["spec"]["variables"] if each["name"] == "names"]

@@ -119,11 +119,9 @@ def force_permission_recheck(stage, nodes):
     health.put_kubeconfig(stage, access.kubeconfig(PODS, "tenant"), name=PODS_SECRET)
 
 
-def test_no_bootstrap_secret_without_node_identity(stage):
-    infra = stage.lab.infra.admin
+def test_pods_use_the_token_itself_without_node_identity(stage):
     stage.lab.credentials.install(node_identity=False)
     stage.lab.tenant.admin.delete(WEBHOOK, "network-node-identity.openshift.io")
-    stage.wait(lambda: infra.find("v1/Secret", BOOTSTRAP, "tenant-1") is None, "the bootstrap Secret to be deleted")
     stage.wait(lambda: "tenant-kubeconfig" in volumes(stage), "the pods to have the kubeconfig itself")
     health.wait_healthy(stage)
 

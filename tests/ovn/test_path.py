@@ -6,15 +6,19 @@ DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/development.md.
 """
 
 import os
+import time
 
 import pytest
 
+from tests.cluster import tokens
 from tests.ovn.dpu import KUBELET_IP, SYSTEM_ID
-from tests.ovn.real.cluster import HOST
+from tests.ovn.real.cluster import HOST, WEBHOOKS
+from tests.ovn.real.dpu import OVNKUBE
 from tests.ovn.real.ovnkube import Ovnkube
-from tests.ovn.real.site import Site
-from tests.ovn.real.worker import DPU_HOST
+from tests.ovn.real.site import ON_HOST, Site
+from tests.ovn.real.worker import DPU_HOST, PODS_NAMESPACE
 from tools.lab.cluster import mco_rules
+from tools.lab.stage import PODS_SECRET
 
 
 @pytest.fixture
@@ -69,3 +73,37 @@ def test_traffic_survives_hand_over_and_take_back(site):
     site.check_traffic("after the take-back")
     assert tunnels_to_host(site) == {site.host.system_id: site.host.address}
     assert site.dpu.switch.vsctl("get", "Open_vSwitch", ".", "external_ids:system-id").strip('"') == SYSTEM_ID
+
+
+@pytest.mark.long
+def test_traffic_survives_token_renewals(site):
+    stage = site.cluster.stage
+    site.cluster.hosts("--apply")
+    site.cluster.hosts("--hand-over", HOST, "--timeout=3m")
+    site.check_traffic("after the hand-over")
+
+    def renew_under_traffic(old, until, when):
+        process, rounds = site.dpu.pod[OVNKUBE].process, 0
+        while not until():
+            assert site.broken_paths() == {}
+            rounds += 1
+            time.sleep(0.5)
+        tokens.wait_renewed(stage, old)
+        site.cluster.tenant.delete("v1/Pod", ON_HOST, PODS_NAMESPACE)
+        site.wait(
+            lambda: not site.cluster.tenant.find("v1/Pod", ON_HOST, PODS_NAMESPACE), "the removal of the host's pod"
+        )
+        site.check_traffic(f"of a new pod, after {rounds} rounds {when}")
+        assert site.dpu.pod[OVNKUBE].process is process
+
+    old = tokens.give_aged_tokens(stage)
+    end = time.monotonic() + 10  # the pod's scripts look for changed files every second
+    renew_under_traffic(old, lambda: time.monotonic() > end, "with node identity")
+
+    # Without node identity, ovnkube sends the token with every request.
+    stage.lab.credentials.install(node_identity=False)
+    old = tokens.give_ten_minute_tokens(stage)
+    site.cluster.tenant.delete(*WEBHOOKS)
+    site.wait(lambda: site.dpu.ready and "tenant-bootstrap" not in str(site.dpu.pod.spec), "the DPU's new pod")
+    site.check_traffic("without node identity")
+    renew_under_traffic(old, lambda: not tokens.is_accepted(stage, old[PODS_SECRET]), "until the first token's expiry")

@@ -1,5 +1,6 @@
 """Planner input for large fleets: both clusters in their steady state, generated from the examples."""
 
+import base64
 import copy
 import dataclasses
 import datetime as dt
@@ -9,7 +10,7 @@ from pathlib import Path
 
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder
-from dpu_operator.kinds import DAEMON_SET, Obj, kind_of
+from dpu_operator.kinds import DAEMON_SET, SECRET, Obj, kind_of
 from dpu_operator.model.clusters import DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
@@ -21,6 +22,7 @@ from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
+from tools.lab.cluster.kubeconfig import Access
 
 World = tuple[InfraCluster, TenantCluster]
 
@@ -37,7 +39,8 @@ def worlds(dpus: int, tenants: int) -> list[World]:
     """Return each OVNKubeConfig's view: all infra nodes and its own tenant's nodes. Pools select nodes by role."""
     config = load_config(_EXAMPLES / "ovnkubeconfig.yaml")
     config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
-    infra = folder.infra_cluster(config, folder.load(_EXAMPLES / "infra"), images={"agent": _AGENT}, now=_NOW)
+    objects = {**folder.load(_EXAMPLES / "infra"), **_kubeconfig_secret(config)}
+    infra = folder.infra_cluster(config, objects, images={"agent": _AGENT}, now=_NOW)
     tenant = folder.tenant_cluster(folder.load(_EXAMPLES / "tenant-4.20"), namespace="openshift-ovn-kubernetes")
     example = {name_of(node): node for node in (*infra.nodes, *tenant.nodes)}
     roles = [f"dpu-{number}" for number in range(tenants)]
@@ -65,9 +68,17 @@ def worlds(dpus: int, tenants: int) -> list[World]:
     return found
 
 
+def _kubeconfig_secret(config: Obj) -> dict[Ref, Obj]:
+    ref = Ref(SECRET, config["metadata"]["namespace"], config["spec"]["kubeConfigFile"])
+    text = Access("https://api.example.com:6443", "no certificate", token="unused").kubeconfig()
+    data = {"config": base64.b64encode(text.encode()).decode()}
+    metadata = {"name": ref.name, "namespace": ref.namespace}
+    return {ref: {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}}
+
+
 def _applied(infra: InfraCluster, tenant: TenantCluster) -> InfraCluster:
     """Add the objects of the first plan as live objects, with the DaemonSet's status filled in."""
-    live = {}
+    live = dict(infra.live)
     for obj in plan(infra, tenant, tree=load_tree({})).desired:
         if kind_of(obj) == DAEMON_SET:
             counted = ("desiredNumberScheduled", "updatedNumberScheduled", "numberReady", "numberAvailable")

@@ -59,10 +59,19 @@ spec:
     expression: >-
       variables.new.metadata.?labels.orValue({}) == variables.old.metadata.?labels.orValue({}) &&
       variables.new.metadata.?ownerReferences.orValue([]) == variables.old.metadata.?ownerReferences.orValue([])
-  validations:
-  - message: The operator may write only objects with its own names.
+  # The names of the kubeconfigs' Secrets are the user's choice.
+  - name: renewsToken
     expression: >-
-      !(variables.resource in variables.names) || variables.new.metadata.name in variables.names[variables.resource]
+      variables.resource == 'secrets' && request.operation == 'UPDATE' && variables.metadataUnchanged &&
+      variables.old.?data.?config.hasValue() && variables.new.?data.?config.hasValue() &&
+      variables.new.?immutable == variables.old.?immutable &&
+      [variables.new, variables.old].all(secret, secret.data.all(
+        key, key == 'config' || variables.new.data[?key] == variables.old.data[?key]))
+  validations:
+  - message: The operator may write only objects with its own names, and the kubeconfig in an existing Secret.
+    expression: >-
+      !(variables.resource in variables.names) || variables.new.metadata.name in variables.names[variables.resource] ||
+      variables.renewsToken
   - message: The operator may write only its own MachineConfigs, for custom pools.
     expression: >-
       variables.resource != 'machineconfigs' ||

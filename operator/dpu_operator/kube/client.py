@@ -25,6 +25,7 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.budget import Meter, TenantBudget
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.kube.responses import (
+    KEY_SET,
     Response,
     failed,
     list_parts,
@@ -36,6 +37,7 @@ from dpu_operator.kube.retries import send_logged_in, send_with_retries
 from dpu_operator.kube.stream import Stream
 from dpu_operator.kube.token import BearerToken
 from dpu_operator.kube.transport import HTTP_ERRORS, Transport, describe_error, read_body
+from dpu_operator.model.fields import list_at, text_at
 from dpu_operator.model.objects import FIELD_MANAGER, Ref
 
 __all__ = ["ApiError", "Cluster", "ClusterError", "Unreachable"]
@@ -230,7 +232,12 @@ class Cluster:
         response = await self._call(
             "POST", paths.path(account.kind, account.namespace, account.name, "token"), body=body
         )
-        return response["status"]["token"], response["status"]["expirationTimestamp"]
+        return text_at(response, "status", "token"), text_at(response, "status", "expirationTimestamp")
+
+    async def signing_keys(self) -> frozenset[str]:
+        """Return the IDs of the keys with which the server verifies the tokens of ServiceAccounts."""
+        keys = list_at(await self._call("GET", "/openid/v1/jwks", content_type=KEY_SET), "keys")
+        return frozenset(text_at(key, "kid") for key in keys)
 
     async def review_access(self, verb: str, ref: Ref, *, subresource: str = "", user: str = "") -> bool:
         """Return whether `user` (default: this client) may use the verb on the object. An empty name means any."""
@@ -389,10 +396,12 @@ class Cluster:
     async def _send(
         self, method: str, url: URL, data: bytes | None, content_type: str, timeout: aiohttp.ClientTimeout
     ) -> tuple[aiohttp.ClientResponse, str]:
-        """Return the response, and the Authorization header that was sent."""
+        """Return the response, and the Authorization header that was sent.
+
+        `content_type` is that of `data`, or that of the response if there is none.
+        """
         headers = self._headers()
-        if data is not None:
-            headers["Content-Type"] = content_type
+        headers["Accept" if data is None else "Content-Type"] = content_type
         response = await self._transport.session.request(
             method,
             url,

@@ -17,6 +17,8 @@ MESSAGE_LIMIT = 500
 NAME_LIMIT = 1024
 """Characters of an object's name, namespace or resourceVersion. Kubernetes allows 253 for most names."""
 EVENT_TYPES = ("ADDED", "MODIFIED", "DELETED", "BOOKMARK")
+KEY_SET = "application/jwk-set+json"
+"""The only type in which an API server offers its signing keys."""
 _MAX_CAUSES = 10
 
 
@@ -79,7 +81,7 @@ def to_object(response: Response, *, secret: str) -> Obj:
     """
     if not 200 <= response.status < 300:
         raise failed(response, secret=secret)
-    parsed = _parsed(response.body) if response.content_type == "application/json" else None
+    parsed = _parsed(response.body) if response.content_type in ("application/json", KEY_SET) else None
     if not isinstance(parsed, dict):
         shown = one_line(response.content_type, secret=secret) or "none"
         raise Unreachable(f"the response is not a Kubernetes object (content type {shown})", sent=True)

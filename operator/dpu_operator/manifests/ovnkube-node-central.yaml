@@ -1,6 +1,6 @@
 # ovnkube-node on the DPUs of a tenant with central OVN: the databases are on the tenant's masters.
-# plan/ovnkube/daemonset.py fills in the metadata, image, affinity, args, variables without a value, the kubeconfig's
-# name, and one annotation for each input whose change must restart the pods.
+# plan/ovnkube/daemonset.py fills in the metadata, image, affinity, args, variables without a value, and one annotation
+# for each input whose change must restart the pods.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -283,11 +283,8 @@ spec:
           defaultMode: 420
       - name: tenant-kubeconfig
         secret:
-          secretName: filled-in
+          secretName: ovnkube-node-bootstrap
           defaultMode: 256  # 0400
-          items:
-          - key: config
-            path: config
       - name: ovn-cert
         secret:
           secretName: ovn-cert

@@ -81,6 +81,14 @@ class Credential:
     """`token`, `client certificate`, or `folder` if the cluster is read from files."""
     other_tenant: bool = False
     """Whether `problem` is that the kubeconfig points to another cluster than the recorded tenant."""
+    account: Ref | None = None
+    """The ServiceAccount of a token, unless the token is also bound to another object."""
+    renewal: str = ""
+    """The value of the Secret's RENEWAL_ANNOTATION."""
+
+    @property
+    def lifetime(self) -> dt.timedelta | None:
+        return self.expires - self.issued if self.issued and self.expires and self.expires > self.issued else None
 
     @property
     def usable(self) -> bool:
@@ -255,6 +263,12 @@ class InfraCluster:
     """The MachineConfigPool. On a cluster without such pools, a stand-in that selects the nodes of that role."""
     node_credential: Credential = Credential()
     """From `spec.nodeKubeConfigFile`, or the tenant credential if that field is not set."""
+    node_credential_unverified: bool = False
+    """Whether it is still unknown if that kubeconfig is for the resource's tenant."""
+    renewal_problems: Mapping[str, str] = field(default_factory=dict)
+    """Kubeconfig Secret → why its token could not be renewed."""
+    claimed_by_others: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """Another OVNKubeConfig of the same tenant → the hosts that both map a DPU to."""
     pools: tuple[str, ...]
     """The names of all MachineConfigPools, to suggest if `spec.poolName` has a typo."""
     env_overrides: Seen

@@ -29,6 +29,12 @@ CORDONED = "spec.unschedulable=true"
 STARTING = "status.phase=Pending,spec.nodeName!="
 """Field selector for pods that are scheduled but not running yet."""
 FINALIZER = "dpu.openshift.io/finalizer"
+ACCOUNTS_NAMESPACE = "dpu-network-operator"
+"""The tenant namespace that contains the two accounts of `tenant-rbac`."""
+OPERATOR_ACCOUNT, DPUS_ACCOUNT = "dpu-operator", "dpu-ovnkube"
+"""The names of those accounts, and of their roles and bindings."""
+RENEWAL_ANNOTATION = "dpu.openshift.io/token-renewal"
+"""On a kubeconfig's Secret: `enabled` or `disabled`. Without it, the token is renewed if the tenant permits that."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -153,6 +153,17 @@ class HostWork:
 
 
 @dataclass(frozen=True, slots=True)
+class Renewal:
+    """The replacement of the token in a kubeconfig's Secret by a new one of the same account and lifetime."""
+
+    secret: Obj = field(repr=False)
+    account: Ref
+    lifetime: dt.timedelta
+    expected: bool
+    """Whether the Secret is known to be set up for renewals, so that a missing permission is a failure."""
+
+
+@dataclass(frozen=True, slots=True)
 class Counts:
     """What `status.dpus` and the printer columns show."""
 
@@ -210,5 +221,9 @@ class TenantPlan:
     """When to plan again even if nothing changes, such as when a credential expires."""
     credentials_end: Mapping[str, dt.datetime] = field(default_factory=dict)
     """Kubeconfig Secret → the expiry time of its credential, if known."""
+    renewals: tuple[Renewal, ...] = ()
+    """The tokens that are due for renewal."""
+    claimed_hosts: frozenset[str] = frozenset()
+    """The tenant nodes that the DPUs are mapped to, whether or not they can serve them yet."""
     host_work: HostWork | None = None
     """The steps for draining hosts and recreating their pods. None if drains are off and no DPU has rebooted."""

@@ -2,14 +2,20 @@
 
 import base64
 import dataclasses
+import re
 
+from dpu_operator.kinds import SERVICE_ACCOUNT
+from dpu_operator.kube.kubeconfig.certificates import token_claims
 from dpu_operator.kube.kubeconfig.vetting import Access, vet
 from dpu_operator.model.clusters import Credential, Seen, Visibility
+from dpu_operator.model.fields import text_at
+from dpu_operator.model.objects import RENEWAL_ANNOTATION, Ref
 from dpu_operator.model.shell import quoted
 from dpu_shared.errors import UserError
 
 KEY = "config"
 """The key of the Secret that holds the kubeconfig."""
+_SUBJECT = re.compile(r"system:serviceaccount:([a-z0-9-]{1,63}):([a-z0-9.-]{1,253})")
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -61,9 +67,26 @@ def read(secret: Seen, *, name: str, namespace: str) -> Reading:
             f"Secret {name} does not contain valid base64.",
             "Create it again with `kubectl create secret`.",
         )
-    return Reading(
-        Credential(seen=Visibility.PRESENT, issued=access.issued, expires=access.expires, what=access.what), access
+    credential = Credential(
+        seen=Visibility.PRESENT,
+        issued=access.issued,
+        expires=access.expires,
+        what=access.what,
+        account=account_of(access),
+        renewal=text_at(secret.object, "metadata", "annotations", RENEWAL_ANNOTATION),
     )
+    return Reading(credential, access)
+
+
+def account_of(access: Access) -> Ref | None:
+    """Return the token's ServiceAccount, unless the token is also bound to another object. It is not verified."""
+    claims = token_claims(access.token)
+    try:
+        found = _SUBJECT.fullmatch(claims["sub"])
+        bound = claims["kubernetes.io"].keys() - {"namespace", "serviceaccount", "warnafter"}
+    except (TypeError, KeyError, AttributeError):
+        return None
+    return Ref(SERVICE_ACCOUNT, found[1], found[2]) if found and not bound else None
 
 
 def _unusable(visibility: Visibility, problem: str, hint: str) -> Reading:

@@ -35,6 +35,7 @@ from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_one, copy_ref, required
 from dpu_operator.plan.pods import pace, waiting
+from dpu_operator.plan.tenant import token_renewal
 from dpu_operator.plan.tenant.cluster_identity import tenant_id, verified
 from dpu_operator.plan.tenant.topology import Detection, Topology
 from dpu_operator.reasons import Reason
@@ -119,6 +120,8 @@ def with_layout(
         copies={key: ref for key, ref in copies.items() if ref not in foreign},
         wake_at=_wake_at(infra, tenant, evaluation, maintenance, counts.last_heard),
         credentials_end=tenant_credentials_valid.expiry_times(infra, tenant),
+        renewals=token_renewal.renewals(infra, tenant),
+        claimed_hosts=layout.mapping.claimed,
     )
     return planned, situation, evaluation
 

@@ -30,7 +30,7 @@ DPU_HOST_LABEL = "network.operator.openshift.io/dpu-host"
 _CLUSTER_MANAGER = "ovn-kubernetes-control-plane"
 _MASQUERADE = "169.254.0.0/17"
 """OpenShift's default from 4.17 on. That of ovnkube has no room for primary networks."""
-_WEBHOOKS = "admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration", "network-node-identity.openshift.io"
+WEBHOOKS = "admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration", "network-node-identity.openshift.io"
 _FEATURES = (
     "egress-ip", "egress-firewall", "egress-qos", "egress-service", "multi-network", "admin-network-policy",
     "multi-external-gateway",
@@ -189,7 +189,7 @@ class Cluster:
             in_namespace(master.pid, ProxyThread, port, port, socket.create_server(("127.0.0.1", port)))
         )
 
-        configuration = self.tenant.get(*_WEBHOOKS)
+        configuration = self.tenant.get(*WEBHOOKS)
         for each in configuration["webhooks"]:
             each.pop("matchConditions", None)
             each["clientConfig"] = {

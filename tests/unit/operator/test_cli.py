@@ -63,6 +63,7 @@ EVERYTHING = [
     "ConfigMap/ovnkube-config-dpu",
     "ConfigMap/ovnkube-node-scripts",
     "ConfigMap/ovnkube-node-env",
+    "Secret/ovnkube-node-bootstrap",
     "DaemonSet/ovnkube-node",
     "MachineConfig/99-dpu-dpu-network-operator",
 ]
@@ -83,7 +84,7 @@ def test_render_starts_with_a_summary_in_comments(capsys):
     assert all(line.startswith("# ") for line in head)
     assert "release 4.20" in head[0]
     assert "topology interconnect" in head[0]
-    assert any("ConfigMap (5), DaemonSet" in line for line in head)
+    assert any("ConfigMap (5), Secret, DaemonSet" in line for line in head)
     assert any(line.startswith("# TenantObjectsSynced=True") for line in head)
 
 

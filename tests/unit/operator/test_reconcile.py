@@ -18,7 +18,7 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.fields import map_at
-from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
+from dpu_operator.model.objects import DPU_LABEL, OWNER_ANNOTATION, Ref
 from dpu_operator.observe import credentials
 from dpu_operator.observe.watches import pools, resource_watches
 from dpu_operator.observe.watches.infra import MachineConfigPools
@@ -31,6 +31,7 @@ from tests.unit.operator.worlds import (
     IMAGE,
     NAMESPACE,
     OPERAND,
+    POOL,
     TENANT_NAMESPACE,
     World,
     central,
@@ -63,7 +64,7 @@ async def test_new_resource_writes_each_object_once(monkeypatch):
         assert written[-2:] == [OPERAND, MACHINES]
         assert len(stage.reports()) == 1, "objects that are about to be written are not reported"
         await stage.quiet()
-        assert len(stage.infra.writes) == 10, "the watch events for our own writes trigger no reconcile"
+        assert len(stage.infra.writes) == 11, "the watch events for our own writes trigger no reconcile"
 
 
 async def test_first_status_emits_an_event_per_condition(monkeypatch):
@@ -400,7 +401,7 @@ async def test_switch_to_another_tenant_and_back_changes_only_status(monkeypatch
         await stage.until(lambda: "more" in stage.session.watches.tenant_object(TenantKey.OVNKUBE_CONFIG)["data"])
         await stage.until(lambda: hold or stage.condition("TenantCredentialsValid") == ("False", "WrongTenant"))
         await stage.quiet()
-        stage.replace_kubeconfig(kubeconfig(token="new"))
+        stage.replace_kubeconfig(kubeconfig())
         await stage.until(lambda: len(stage.feeds) == 3 and stage.session.watches.verified_client)
         await stage.settled()
         assert stage.writes() == written
@@ -806,7 +807,7 @@ async def test_log_names_the_resource(monkeypatch, caplog):
         await stage.settled()
         await stage.stop()
     ours = [record for record in caplog.records if record.name.startswith("dpu_operator")]
-    assert len(ours) == 9 + len(stage.status()["conditions"])
+    assert len(ours) == 10 + len(stage.status()["conditions"])
     assert {record.__dict__["resource"] for record in ours} == {f"{NAMESPACE}/cluster"}
 
 
@@ -1147,6 +1148,30 @@ async def test_newer_resource_waits_for_the_older_ones_pool(monkeypatch):
         await stage.until(lambda: MACHINES in stage.infra.objects)
         owner = stage.infra.objects[MACHINES]["metadata"]["annotations"][OWNER_ANNOTATION]
         assert owner == "tenant-2/second"
+
+
+@pytest.mark.parametrize("same_tenant", [True, False])
+async def test_host_of_two_resources_is_reported(monkeypatch, same_tenant):
+    async with opened(monkeypatch) as stage:
+        server = "https://api.tenant.example:6443" if same_tenant else "https://other.example:6443"
+        other_tenant(stage).put(stage.tenant.objects[Ref(NODE, None, "dpu-host-0")])
+        metadata = {"name": "tenant-kubeconfig", "namespace": "tenant-2"}
+        stage.infra.put({**kubeconfig_secret(kubeconfig(server)), "metadata": metadata})
+        pool, dpu = (copy.deepcopy(stage.infra.objects[ref]) for ref in (POOL, Ref(NODE, None, "dpu-0")))
+        pool["metadata"], pool["spec"]["nodeSelector"] = {"name": "other"}, {"matchLabels": {"pool": "other"}}
+        dpu["metadata"] |= {"name": "dpu-9", "uid": "9", "labels": {"pool": "other", DPU_LABEL: ""}}
+        config, other = second(), Ref(CONFIG.kind, "tenant-2", "second")
+        config["spec"]["poolName"] = "other"
+        stage.infra.put(pool)
+        stage.infra.put(dpu)
+        await stage.start(example_config(), config)
+        expected = ("False", "TenantNodeShared") if same_tenant else ("True", "Mapped")
+        await stage.until(lambda: stage.condition("NodesMapped", other) == expected)
+        await stage.quiet()
+        await stage.until(lambda: stage.condition("NodesMapped") == expected)
+        assert ("dpu-host-0, and so is a DPU of tenant-2/second" in str(stage.status()["findings"])) is same_tenant
+        stage.infra.remove(other)
+        await stage.until(lambda: stage.condition("NodesMapped") == ("True", "Mapped"))
 
 
 async def test_spec_change_wakes_but_status_change_does_not(monkeypatch):

@@ -28,7 +28,7 @@ from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.report.status import build_status
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
-from tests.unit.operator.plan.worlds import central_tenant
+from tests.unit.operator.plan.worlds import central_tenant, pods_kubeconfig
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.server import object_ref as place_of
 from tools.lab.cluster import mco_rules
@@ -78,7 +78,7 @@ def example_config():
 
 @cache
 def example_infra():
-    return tuple(folder.load(EXAMPLES / "infra").values())
+    return (*folder.load(EXAMPLES / "infra").values(), pods_kubeconfig())
 
 
 @cache

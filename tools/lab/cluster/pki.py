@@ -3,15 +3,17 @@
 A cluster can have a second CA, which is used to swap its serving certificate while clients are connected.
 """
 
+import base64
 import datetime as dt
 import ipaddress
+import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, utils
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 API_NAME = "api-int.infra.example"
@@ -104,6 +106,20 @@ class Authority(Pair):
 def signing_key() -> str:
     """Return a private key (PEM) for signing ServiceAccount tokens. The API server derives the public key."""
     return _key_pem(ec.generate_private_key(ec.SECP256R1()))
+
+
+def signed_token(header: str, claims: object, key_pem: str) -> str:
+    """Return a JWT with this encoded header, signed with a key from `signing_key` (ES256: RFC 7518, section 3.4)."""
+    key = serialization.load_pem_private_key(key_pem.encode(), None)
+    if not isinstance(key, ec.EllipticCurvePrivateKey):
+        raise TypeError("The signing key is not an elliptic curve key.")
+    text = f"{header}.{_base64_url(json.dumps(claims).encode())}"
+    numbers = utils.decode_dss_signature(key.sign(text.encode(), ec.ECDSA(hashes.SHA256())))
+    return f"{text}.{_base64_url(b''.join(number.to_bytes(32) for number in numbers))}"
+
+
+def _base64_url(data: bytes) -> str:
+    return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
 
 def expiry(pem: str) -> dt.datetime:

@@ -1,8 +1,11 @@
 """The two tenant accounts that `dpu-operator tenant-rbac` defines, and ways to invalidate their credentials."""
 
+import base64
 import datetime as dt
+import json
 from collections.abc import Collection
 
+from tools.lab.cluster import pki
 from tools.lab.cluster.client import Client, Object, kind_of, name_of, namespace_of
 from tools.lab.cluster.controlplane import ControlPlane
 from tools.lab.cluster.kubeconfig import Access
@@ -56,7 +59,7 @@ class TenantCredentials:
         Args:
             release: the tenant release to assume; by default its current one.
             nodes: the nodes that the DPUs' account may act for.
-            options: the command's `node_identity`, `card_macs` and `maintenance` options.
+            options: the command's `node_identity`, `card_macs`, `maintenance` and `token_renewal` options.
         """
         release = release or cluster_release(self.tenant.admin.find(VERSION, "version"))
         wanted = printed(release, nodes, **options)
@@ -83,6 +86,13 @@ class TenantCredentials:
     def kubeconfig(self, account: str = OPERATOR, *, seconds: int = DAY, server: str | None = None) -> str:
         """Return a kubeconfig for a Secret, with a new token, the proxy's address and the embedded CA."""
         return self.access(account, seconds=seconds, server=server).kubeconfig(account, "tenant")
+
+    def aged_token(self, account: str, *, days: int, of: int) -> str:
+        """Return a token as the API server would have issued it `days` ago, with a lifetime `of` that many days."""
+        header, encoded, _ = mint(self.tenant.admin, NAMESPACE, account, of * DAY).split(".")
+        claims = json.loads(base64.urlsafe_b64decode(f"{encoded}=="))
+        claims |= {key: claims[key] - days * DAY for key in ("iat", "nbf", "exp")}
+        return pki.signed_token(header, claims, (self.tenant.folder / "pki" / "accounts.key").read_text())
 
     def kept_kubeconfig(self, account: str = OPERATOR) -> str:
         """Return the same kubeconfig for as long as the account exists, so that rewriting its Secret is a no-op."""

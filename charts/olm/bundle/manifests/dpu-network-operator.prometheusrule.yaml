@@ -30,8 +30,8 @@ spec:
       annotations:
         summary: A tenant kubeconfig is invalid or expires soon.
         description: |
-          A kubeconfig of {{ $labels.resource }} expires soon, has expired, or lacks a permission. See condition
-          TenantCredentialsValid in `oc get okc -A -o yaml` for details. Put a new kubeconfig into its Secret.
+          A kubeconfig of {{ $labels.resource }} could not be renewed, expires soon, has expired, or lacks a
+          permission. Condition TenantCredentialsValid in `oc get okc -A -o yaml` has the cause and the remedy.
         runbook: docs/troubleshooting.md#tenantcredentialsvalid
     - alert: DPUTenantFeatureBreaksHosts
       expr: |

@@ -17,7 +17,6 @@ from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.plan.changes import Change, changes
-from dpu_operator.commands.tenant_rbac.plan import NAMESPACE, PODS
 from dpu_operator.kinds import NODE, SERVICE_ACCOUNT, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import server_url
@@ -26,14 +25,15 @@ from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.kubeconfig.certificates import ca_bundle
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import text_at
-from dpu_operator.model.objects import Ref, ref_of
+from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, Ref, ref_of
 from dpu_operator.model.prose import counted, listed
-from dpu_operator.plan.tenant import cluster_identity
+from dpu_operator.plan.tenant import cluster_identity, token_renewal
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
 MANAGER = "dpu-operator-add-tenant"
 """The field manager. It differs from the operator's, because an administrator owns what this command applies."""
+DAYS, DAYS_WITHOUT_RENEWAL = 90, 365
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -72,6 +72,7 @@ class _Work:
     """What it means that a rebuilt tenant replaces the recorded one, if it does."""
     revoke: bool = False
     shut_out: tuple[str, ...] = ()
+    token_renewal: bool = True
 
 
 def main(arguments: argparse.Namespace) -> int:
@@ -92,8 +93,10 @@ def main(arguments: argparse.Namespace) -> int:
         show(*_summary(work, work.setup, infra, tenant))
         if not arguments.dry_run:
             require_confirmation(arguments, "Apply?")
-            expires = asyncio.run(_write(work, work.setup, infra, tenant, seconds=arguments.days * 86400))
-            show(f"Applied. The tokens expire at {expires}: run this command again before then.")
+            days = arguments.days or (DAYS if work.token_renewal else DAYS_WITHOUT_RENEWAL)
+            expires = asyncio.run(_write(work, work.setup, infra, tenant, seconds=days * 86400))
+            renewal = "the operator renews them" if work.token_renewal else "run this command again"
+            show(f"Applied. The tokens expire at {expires}: {renewal} before then.")
             if work.revoke:
                 show("Earlier tokens stop working within 10 seconds. For what remains valid, see docs/add-tenant.md.")
         elif not as_json:
@@ -105,13 +108,14 @@ def main(arguments: argparse.Namespace) -> int:
 
 async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, arguments: argparse.Namespace) -> _Work:
     accounts, namespace = plan.accounts(stated), config["metadata"]["namespace"]
+    renewed = arguments.renewal == "on"
     server = server_url(arguments.server) if arguments.server else None
     given_ca = _read_ca(Path(arguments.certificate_authority)) if arguments.certificate_authority else ""
     async with Cluster(infra, manager=MANAGER) as infra_client, Cluster(tenant) as tenant_client:
         clusters = await observe.read_clusters(infra_client, tenant_client, config, rebuilt=arguments.rebuilt)
         if plan.blockers(clusters):
             return _Work(plan.checks(clusters))
-        setup = plan.setup(stated, clusters, _consent(arguments, clusters))
+        setup = plan.setup(stated, clusters, _consent(arguments, clusters), token_renewal=renewed)
         with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
             in_tenant = await _changes(tenant_client, setup.in_tenant)
         with user_errors(infra, INFRA_PERMISSIONS):
@@ -123,12 +127,13 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, argu
     credentials, warnings = [], [*setup.warnings, *revocation.warnings(arguments.shut_out, clusters.infra)]
     for name, account in accounts.items():
         entry = await endpoint.choose(sources, stored.get(name))
-        credentials.append(_Credential(kubeconfigs.secret(namespace, name), account, entry, stored.get(name)))
+        secret = kubeconfigs.secret(namespace, name, renewed=renewed)
+        credentials.append(_Credential(secret, account, entry, stored.get(name)))
         warnings += endpoint.warnings(entry, stored.get(name), tenant)
     return _Work(
         plan.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), resource,
         warnings=tuple(dict.fromkeys(warnings)), replacement=_replacement(clusters),
-        revoke=_revokes(arguments), shut_out=tuple(arguments.shut_out),
+        revoke=_revokes(arguments), shut_out=tuple(arguments.shut_out), token_renewal=renewed,
     )  # fmt: skip
 
 
@@ -185,7 +190,7 @@ def _summary(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> I
         yield f"  no longer lets the DPUs act for {listed(removed, len(removed))}"
     if work.revoke:
         yield "  recreates both accounts, which revokes all of their tokens, also those of other OVNKubeConfigs"
-    yield "  creates two tokens"
+    yield "  creates two tokens" + (", and lets the operator renew them" if work.token_renewal else "")
     yield f"In the infra cluster {infra.host} this"
     yield from (
         f"  deletes Node {dpu} and its ovnkube-node, so that its host loses its network" for dpu in work.shut_out
@@ -193,11 +198,9 @@ def _summary(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> I
     yield from (f"  {each}" for each in (*work.in_infra, *work.credentials, *work.resource, work.replacement) if each)
     if any(not change.fields for change in work.resource):
         yield "  configures the DPUs of the pool, which reboots them one after the other if they get a MachineConfig"
-    of_dpus = next(each for each in work.credentials if each.account == PODS)
+    of_dpus = next(each for each in work.credentials if each.account == DPUS_ACCOUNT)
     if of_dpus.changed_parts:
         yield f"  restarts ovnkube on all DPUs at once, because their {listed(of_dpus.changed_parts, 4)} will change"
-    elif of_dpus.stored and not setup.node_identity:
-        yield "  restarts ovnkube on each DPU, because the tenant has no node identity"
     if setup.node_identity and not (setup.admission.hosts or setup.warnings):
         yield "No DPU has a known host yet. Run this command again when `dpu-operator status` shows their hosts."
 
@@ -214,16 +217,15 @@ async def _write(work: _Work, setup: plan.Setup, infra: Access, tenant: Access, 
             await _shut_out(infra, setup.resource["metadata"]["namespace"], work.shut_out)
             if work.revoke:
                 await revocation.delete_accounts(client)
-                await _apply(client, (obj for obj in setup.in_tenant if ref_of(obj) in revocation.ACCOUNTS))
+                await _apply(client, (obj for obj in setup.in_tenant if ref_of(obj) in token_renewal.ACCOUNTS))
             tokens = [
-                await client.create_token(Ref(SERVICE_ACCOUNT, NAMESPACE, each.account), seconds=seconds)
+                await client.create_token(Ref(SERVICE_ACCOUNT, ACCOUNTS_NAMESPACE, each.account), seconds=seconds)
                 for each in work.credentials
             ]
     secrets = []
     for each, (token, _) in zip(work.credentials, tokens, strict=True):
-        content, ref = kubeconfigs.render(each.endpoint, each.account, token), ref_of(each.secret)
         await _test_token(endpoint.access_from_here(each.endpoint, token, tenant))
-        secrets.append(kubeconfigs.secret(ref.namespace or "", ref.name, content))
+        secrets.append(kubeconfigs.with_content(each.secret, kubeconfigs.render(each.endpoint, each.account, token)))
     with user_errors(infra, INFRA_PERMISSIONS):
         async with Cluster(infra, manager=MANAGER) as client:
             await _apply(client, (change.object for change in work.in_infra))

@@ -8,6 +8,7 @@ from dpu_operator.commands.common.arguments import (
     add_both_clusters,
     add_command,
     add_output,
+    add_token_renewal,
     add_yes,
     non_empty,
     number,
@@ -19,15 +20,16 @@ It checks both clusters, shows what it will change and, on a terminal, prompts f
 - in the tenant, the two accounts of `dpu-operator tenant-rbac`, for the tenant's release and the DPUs' hosts
 - in infra, the namespace, the operator's binding there, a Secret with a new token for each account, and the resource
 
-The tokens go straight into the Secrets: they are never printed or written to disk. Run the command again to renew them,
-after adding hosts, or after an interruption. A renewal admits a new host only at the prompt, or with --admit.
+The tokens go straight into the Secrets: they are never printed or written to disk. The operator renews them after a
+third of their lifetime. Run the command again after adding hosts, or after an interruption. It then replaces the
+tokens too, and admits a new host only at the prompt, or with --admit.
 
 exit codes: 0 done; 1 an error; 3 a prerequisite is missing, and nothing was changed
 
 examples:
   dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig             show changes, confirm, apply
   dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --dry-run   print the objects
-  dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --days 90 --yes -o json
+  dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --days 30 --yes -o json
   dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --shut-out dpu-2     after a theft
 """
 
@@ -61,8 +63,9 @@ def add(commands: Commands) -> None:
     command.add_argument(
         "--rebuilt", action="store_true", help="accept a tenant with another cluster ID; the old one loses its DPUs"
     )
+    add_token_renewal(command)
     command.add_argument(
-        "--days", type=number(1, 3650), default=365, help="how long the tokens are valid; default: 365"
+        "--days", type=number(1, 3650), help="how long each token is valid; default: 90, or 365 without renewal"
     )
     command.add_argument("--dry-run", action="store_true", help="change nothing, and print the objects without tokens")
     add_yes(command)

@@ -8,13 +8,12 @@ from dpu_operator.commands.add_tenant import kubeconfigs
 from dpu_operator.commands.add_tenant.plan import Clusters
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
-from dpu_operator.commands.tenant_rbac.plan import PODS
 from dpu_operator.kinds import CLUSTER_ROLE, OVN_KUBE_CONFIG, SECRET, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.model.clusters import InfraCluster, Seen, Visibility
 from dpu_operator.model.fields import full_name
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
 from dpu_operator.observe import credentials
 from dpu_operator.observe.once import find
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
@@ -39,7 +38,7 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
         live = await existing(infra, [resource])
     with user_errors(tenant.access, TENANT_PERMISSIONS, which="tenant"):
         seen = await snapshot.tenant_cluster(tenant, namespace=config["spec"]["tenantNamespace"], card_macs=True)
-        roles = await existing(tenant, [Ref(CLUSTER_ROLE, None, PODS)])
+        roles = await existing(tenant, [Ref(CLUSTER_ROLE, None, DPUS_ACCOUNT)])
     tenant_id = cluster_identity.tenant_id(seen)
     accepted = cluster_identity.accepting(found.config, tenant_id) if rebuilt else found.config
     snapshot.require_tenant(seen, dataclasses.replace(found, config=accepted))

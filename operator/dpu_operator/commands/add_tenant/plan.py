@@ -14,7 +14,7 @@ from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
 from dpu_operator.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
-from dpu_operator.model.objects import ref_of
+from dpu_operator.model.objects import DPUS_ACCOUNT, OPERATOR_ACCOUNT, ref_of
 from dpu_operator.plan.diff import differences
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.tenant import cluster_identity, node_identity
@@ -78,7 +78,7 @@ def accounts(stated: Obj) -> dict[str, str]:
             "The operator and the DPUs get different accounts, but the OVNKubeConfig names only one Secret.",
             f"Add `nodeKubeConfigFile: {spec['kubeConfigFile']}-dpus` to its spec.",
         )
-    return {spec["kubeConfigFile"]: tenant_rbac.OPERATOR, spec["nodeKubeConfigFile"]: tenant_rbac.PODS}
+    return {spec["kubeConfigFile"]: OPERATOR_ACCOUNT, spec["nodeKubeConfigFile"]: DPUS_ACCOUNT}
 
 
 def checks(clusters: Clusters) -> list[Prerequisite]:
@@ -94,7 +94,7 @@ def blockers(clusters: Clusters) -> list[Prerequisite]:
     return [line for line in checks(clusters) if line.name in needed and line.state is CheckState.MISSING]
 
 
-def setup(stated: Obj, clusters: Clusters, consent: Consent) -> Setup:
+def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: bool = True) -> Setup:
     """Return the objects to apply in both clusters. `stated` is the OVNKubeConfig from the file, without defaults."""
     infra, tenant, detection = clusters.infra, clusters.tenant, detect(clusters.tenant)
     uses_identity = node_identity.find(tenant, detection).webhook is not node_identity.Webhook.OFF
@@ -107,6 +107,7 @@ def setup(stated: Obj, clusters: Clusters, consent: Consent) -> Setup:
         node_identity=uses_identity,
         card_macs=bool(tenant.card_macs and unmapped),
         maintenance=_needs_maintenance(infra.config) or _needs_maintenance(clusters.resource),
+        token_renewal=token_renewal,
     )
     metadata = {key: value for key, value in stated["metadata"].items() if key in _STATED_METADATA}
     resource = _object(OVN_KUBE_CONFIG.api_version, OVN_KUBE_CONFIG.kind, metadata, spec=stated["spec"])

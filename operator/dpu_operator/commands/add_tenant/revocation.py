@@ -3,20 +3,24 @@
 A token can't be revoked on its own, but it names its account's UID: recreating the account invalidates all of them.
 """
 
+import asyncio
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 
-from dpu_operator.commands.tenant_rbac.plan import NAMESPACE, OPERATOR, PODS
-from dpu_operator.kinds import NODE, POD, SERVICE_ACCOUNT
+from dpu_operator.kinds import NODE, POD
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
+from dpu_operator.plan.tenant.token_renewal import ACCOUNTS
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
-ACCOUNTS = tuple(Ref(SERVICE_ACCOUNT, NAMESPACE, name) for name in (PODS, OPERATOR))
+TOKEN_CACHE = 12.0
+"""Seconds until no API server accepts a deleted account's token. Each caches a success for ten seconds (kubernetes
+pkg/kubeapiserver/options/authentication.go, TokenSuccessCacheTTL)."""
 _PROTECTED_LABELS = ("node-role.kubernetes.io/", "node-restriction.kubernetes.io/")
 """A kubelet can't set these on its Node (kubernetes plugin/pkg/admission/noderestriction, getForbiddenLabels)."""
 
@@ -61,9 +65,14 @@ async def shut_out(infra: Cluster, namespace: str, dpu: str) -> None:
 
 
 async def delete_accounts(tenant: Cluster) -> None:
-    for account in ACCOUNTS:
-        with _unless_gone():
-            await tenant.delete(account)
+    """Delete both accounts. Until the operator's token is rejected, it could request tokens of their successors."""
+    of_dpus, of_operator = ACCOUNTS
+    with _unless_gone():
+        await tenant.delete(of_operator)
+    console.warn(f"Waiting {TOKEN_CACHE:.0f} seconds, until the tenant rejects the operator's token.")
+    await asyncio.sleep(TOKEN_CACHE)
+    with _unless_gone():
+        await tenant.delete(of_dpus)
 
 
 @contextmanager

@@ -14,15 +14,18 @@ from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.kubeconfig.vetting import Access, vet
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.observe.credentials import account_of
 from dpu_operator.observe.scope import OPTIONAL, REQUIRED
 from dpu_operator.observe.watches.account import own_objects
 from dpu_operator.observe.watches.dpu_permissions import is_for_dpus
+from dpu_operator.plan.tenant.token_renewal import ACCOUNTS
 from dpu_shared import console
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT
 
 VERBS: tuple[str, ...] = ("list", "watch")
 """The verbs that a watch needs. Only Leases are read with `get`."""
+_TOKEN = Kind("", "v1", "serviceaccounts/token", "TokenRequest", namespaced=True)
 _ANYTHING = Kind("*", "*", "*", "*", namespaced=False)
 _CENTRAL = (TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
 
@@ -111,6 +114,8 @@ async def check_credential(access: Access, namespace: str) -> CredentialCheck:
         wanted += [(key.ref(namespace), "central OVN", VERBS) for key in _CENTRAL]
         wanted += [(key.ref(namespace), "good to know", VERBS) for key in OPTIONAL]
         wanted += [(ref, "good to know", VERBS) for ref in own_objects(access, namespace)]
+        if account_of(access) in ACCOUNTS:
+            wanted += [(dataclasses.replace(ref, kind=_TOKEN), "good to know", ("create",)) for ref in ACCOUNTS]
         wanted += [(Ref(LEASE, namespace, ""), "good to know", ("get",))]
         wanted += [(Ref(kind, None, ""), "good to know", VERBS) for kind in (POD, NETWORK_ATTACHMENT)]
         wanted += [(Ref(NAMESPACE, None, ""), "good to know", ("list",))]
@@ -136,7 +141,9 @@ async def check_credential(access: Access, namespace: str) -> CredentialCheck:
 
 
 async def _line(cluster: Cluster, ref: Ref, needed: str, verbs: tuple[str, ...]) -> ReadPermission:
-    allowed = [await cluster.review_access(verb, ref) for verb in verbs]
+    plural, _, subresource = ref.kind.plural.partition("/")
+    reviewed = dataclasses.replace(ref, kind=dataclasses.replace(ref.kind, plural=plural))
+    allowed = [await cluster.review_access(verb, reviewed, subresource=subresource) for verb in verbs]
     missing = tuple(verb for verb, yes in zip(verbs, allowed, strict=True) if not yes)
     exists: bool | None = None
     if "list" in verbs and "list" not in missing:

@@ -71,6 +71,16 @@ def add_output(command: ArgumentParser, *formats: str, text: str = "default: %(d
     command.add_argument("-o", "--output", choices=formats, default=formats[0], help=text)
 
 
+def add_token_renewal(command: argparse.ArgumentParser) -> None:
+    command.add_argument(
+        "--token-renewal",
+        dest="renewal",
+        choices=("on", "off"),
+        default="on",
+        help="whether the operator may renew the tokens of both accounts; default: on",
+    )
+
+
 def add_yes(command: ArgumentParser) -> None:
     command.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
 

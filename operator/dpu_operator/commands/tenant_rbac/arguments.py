@@ -8,22 +8,24 @@ from dpu_operator.commands.common.arguments import (
     add_filename,
     add_infra_context,
     add_output,
+    add_token_renewal,
     non_empty,
 )
 
 _EPILOG = """\
 It defines two ServiceAccounts with minimal permissions in namespace dpu-network-operator of the tenant:
 
-- dpu-operator, for spec.kubeConfigFile. It watches nodes and the named objects that the DPUs need. It writes nothing
-  and cannot read Secret ovn-ca.
+- dpu-operator, for spec.kubeConfigFile. It watches nodes and the named objects that the DPUs need. It may request
+  tokens for these two accounts, writes nothing else, and cannot read Secret ovn-ca.
 - dpu-ovnkube, for spec.nodeKubeConfigFile, which every DPU receives. If the tenant uses node identity (the default
   since 4.14), it may only impersonate the kubelet of each mapped tenant node, to request that node's certificate.
   Print and apply it again after adding a host with a DPU. Without node identity, it is bound to the tenant's own
   role for ovnkube on nodes.
 
-The tenant nodes come from --node and, with --kubeconfig, from the mapping of the infra cluster's DPUs. The release
-comes from --release or the resource's status; without either, 4.20 or later is assumed. The command writes nothing
-to any cluster. For tokens and kubeconfigs, see "Permissions in the tenant" in docs/install.md.
+The tenant nodes come from --node. --kubeconfig adds the hosts that are handed over or named in env-overrides, and warns
+about those that only a DPU claims. The release comes from --release or the resource's status; without either, 4.20 or
+later is assumed. The command writes nothing to any cluster. For tokens and kubeconfigs, see "Permissions in the tenant"
+in docs/install.md.
 
 examples:
   dpu-operator tenant-rbac -f config.yaml --node dpu-host-0 --node dpu-host-1 | kubectl apply -f -
@@ -49,7 +51,7 @@ def add(commands: Commands) -> None:
         "--kubeconfig",
         metavar="FILE",
         type=non_empty,
-        help="the infra cluster's kubeconfig, to include the nodes that its DPUs are mapped to",
+        help="the infra cluster's kubeconfig, to include the hosts that its DPUs serve",
     )
     add_infra_context(command)
     command.add_argument(
@@ -69,6 +71,7 @@ def add(commands: Commands) -> None:
         "--maintenance", action="store_true",
         help="let the operator drain hosts before their DPUs go down, for spec.maintenance.drainHosts",
     )  # fmt: skip
+    add_token_renewal(command)
     add_output(command, "yaml", "json", text="yaml: a stream of objects; json: one List")
     command.set_defaults(action=_run)
 

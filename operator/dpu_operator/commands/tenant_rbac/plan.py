@@ -1,9 +1,9 @@
 """Renders the ServiceAccounts, roles and bindings that `dpu-operator tenant-rbac` prints.
 
 There are two accounts because their credentials are stored in different places. The operator's account stays in the
-infra cluster, and reads only nodes, pods, namespaces, networks and objects listed by name. The pods' credentials are on
-every DPU. With node identity, they may only impersonate the kubelet of a mapped node to request a certificate, and the
-tenant decides what that certificate may do.
+infra cluster. It reads only nodes, pods, namespaces, networks and objects listed by name, and renews both tokens. The
+pods' credentials are on every DPU. With node identity, they may only impersonate the kubelet of a mapped node to
+request a certificate, and the tenant decides what that certificate may do.
 """
 
 import enum
@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from dpu_operator.kinds import (
     EVENT,
     LEASE,
+    NAMESPACE,
     NETWORK_ATTACHMENT,
     NODE,
     NODE_MAINTENANCE,
@@ -23,15 +24,16 @@ from dpu_operator.kinds import (
     Kind,
     Obj,
 )
-from dpu_operator.kinds import NAMESPACE as NAMESPACE_KIND
 from dpu_operator.model.clusters import TenantKey
-from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL
+from dpu_operator.model.objects import (
+    ACCOUNTS_NAMESPACE,
+    DPUS_ACCOUNT,
+    FIELD_MANAGER,
+    MANAGED_BY_LABEL,
+    OPERATOR_ACCOUNT,
+)
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
 
-NAMESPACE = "dpu-network-operator"
-"""The tenant namespace that contains both accounts."""
-OPERATOR, PODS = "dpu-operator", "dpu-ovnkube"
-"""The names of the accounts, and of their roles and bindings."""
 MAINTENANCE = "dpu-operator-maintenance"
 """The name of the roles that allow the operator to drain hosts."""
 WATCH = ("list", "watch")
@@ -66,36 +68,49 @@ class Purpose:
     sriov_namespace: str = ""
     maintenance: bool = False
     """Whether the operator drains hosts before their DPUs go down."""
+    token_renewal: bool = True
+    """Whether the operator may request tokens for both accounts."""
 
 
 def objects(purpose: Purpose) -> list[Obj]:
     """Return all objects, in an order in which they can be applied."""
     maintenance = _maintenance() if purpose.maintenance else []
-    return [_namespace(), _account(OPERATOR), _account(PODS), *_operator(purpose), *_pods(purpose), *maintenance]
+    return [
+        _namespace(),
+        _account(OPERATOR_ACCOUNT),
+        _account(DPUS_ACCOUNT),
+        *_operator(purpose),
+        *_pods(purpose),
+        *maintenance,
+    ]
 
 
 def _operator(purpose: Purpose) -> list[Obj]:
     here = [key for key in purpose.keys if key.kind.namespaced]
     cluster_wide = [key for key in purpose.keys if not key.kind.namespaced]
     # These show network features that affect hosts.
-    features = [_rule(NETWORK_ATTACHMENT, WATCH), _rule(NAMESPACE_KIND, ("list",))]
+    features = [_rule(NETWORK_ATTACHMENT, WATCH), _rule(NAMESPACE, ("list",))]
+    tokens = [_rule(SERVICE_ACCOUNT, ("create",), [DPUS_ACCOUNT, OPERATOR_ACCOUNT], subresource="token")]
     places: list[tuple[str | None, list[Obj]]] = [
         # Watching its own account and binding lets the operator detect revocation without polling.
-        (NAMESPACE, [_rule(SERVICE_ACCOUNT, WATCH, [OPERATOR])]),
-        (purpose.tenant_namespace, [*_named(here), _rule(ROLE_BINDING, WATCH, [OPERATOR]), _rule(LEASE, GET)]),
+        (
+            ACCOUNTS_NAMESPACE,
+            [_rule(SERVICE_ACCOUNT, WATCH, [OPERATOR_ACCOUNT]), *(tokens if purpose.token_renewal else ())],
+        ),
+        (purpose.tenant_namespace, [*_named(here), _rule(ROLE_BINDING, WATCH, [OPERATOR_ACCOUNT]), _rule(LEASE, GET)]),
         # Pods lose their network when their host's DPU reboots, and no other component reports that.
         (None, [_rule(NODE, WATCH), _rule(POD, WATCH), *_named(cluster_wide), *features]),
     ]
     if purpose.sriov_namespace:
         places.append((purpose.sriov_namespace, [_rule(SRIOV_NODE_STATE, WATCH)]))
-    return [obj for namespace, rules in places for obj in _granted(OPERATOR, namespace, rules)]
+    return [obj for namespace, rules in places for obj in _granted(OPERATOR_ACCOUNT, namespace, rules)]
 
 
 def _maintenance() -> list[Obj]:
     """Return the roles for draining, directly or through a NodeMaintenance. They can be revoked separately."""
     rules = [
         _rule(NODE, ("patch",)),
-        {"apiGroups": [POD.group], "resources": [f"{POD.plural}/eviction"], "verbs": ["create"]},
+        _rule(POD, ("create",), subresource="eviction"),
         _rule(NODE_MAINTENANCE, (*WATCH, "create", "delete")),
     ]
     events = [_rule(EVENT, ("create",))]
@@ -104,7 +119,7 @@ def _maintenance() -> list[Obj]:
         for namespace, each in ((None, rules), ("default", events))
         for obj in (
             _role(MAINTENANCE, namespace, each),
-            _binding(MAINTENANCE, namespace, MAINTENANCE, account=OPERATOR),
+            _binding(MAINTENANCE, namespace, MAINTENANCE, account=OPERATOR_ACCOUNT),
         )
     ]
 
@@ -119,11 +134,11 @@ def _pods(purpose: Purpose) -> list[Obj]:
         role = purpose.node_role.value
         # Name each binding after its role, because roleRef is immutable.
         name = f"dpu-{role}"
-        return [_binding(name, namespace, role, account=PODS) for namespace in (purpose.tenant_namespace, None)]
+        return [_binding(name, namespace, role, account=DPUS_ACCOUNT) for namespace in (purpose.tenant_namespace, None)]
     users = [node_user(node) for node in sorted(set(purpose.nodes))]
     # A rule with empty resourceNames would allow impersonating anyone, so omit it if there are no nodes.
     rules = [_impersonation("users", users), _impersonation("groups", GROUPS)] if users else []
-    return _granted(PODS, None, rules)
+    return _granted(DPUS_ACCOUNT, None, rules)
 
 
 def _impersonation(resource: str, names: Sequence[str]) -> Obj:
@@ -140,9 +155,10 @@ def _named(keys: Iterable[TenantKey]) -> list[Obj]:
     return [_rule(kind, WATCH, sorted(names)) for kind, names in by_kind.items()]
 
 
-def _rule(kind: Kind, verbs: Sequence[str], names: Sequence[str] = ()) -> Obj:
+def _rule(kind: Kind, verbs: Sequence[str], names: Sequence[str] = (), *, subresource: str = "") -> Obj:
     limit = {"resourceNames": list(names)} if names else {}
-    return {"apiGroups": [kind.group], "resources": [kind.plural], **limit, "verbs": list(verbs)}
+    resource = f"{kind.plural}/{subresource}" if subresource else kind.plural
+    return {"apiGroups": [kind.group], "resources": [resource], **limit, "verbs": list(verbs)}
 
 
 def _meta(name: str, namespace: str | None = None) -> Obj:
@@ -151,11 +167,11 @@ def _meta(name: str, namespace: str | None = None) -> Obj:
 
 
 def _namespace() -> Obj:
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": _meta(NAMESPACE)}
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": _meta(ACCOUNTS_NAMESPACE)}
 
 
 def _account(name: str) -> Obj:
-    return {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _meta(name, NAMESPACE)}
+    return {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _meta(name, ACCOUNTS_NAMESPACE)}
 
 
 def _role(name: str, namespace: str | None, rules: list[Obj]) -> Obj:
@@ -169,5 +185,5 @@ def _binding(name: str, namespace: str | None, role: str, *, account: str = "") 
         "kind": "RoleBinding" if namespace else "ClusterRoleBinding",
         "metadata": _meta(name, namespace),
         "roleRef": {"apiGroup": _RBAC, "kind": "Role" if namespace else "ClusterRole", "name": role},
-        "subjects": [{"kind": "ServiceAccount", "name": account or name, "namespace": NAMESPACE}],
+        "subjects": [{"kind": "ServiceAccount", "name": account or name, "namespace": ACCOUNTS_NAMESPACE}],
     }

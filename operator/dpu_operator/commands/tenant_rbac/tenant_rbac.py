@@ -18,14 +18,15 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
-from dpu_operator.model.fields import text_at
+from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.model.prose import listed
 from dpu_operator.observe.once import find
 from dpu_operator.observe.scope import REQUIRED
 from dpu_operator.plan.compose import OPTIONAL_OBJECTS
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.mapping import map_nodes
-from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
+from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABLE, override_variables
 from dpu_operator.plan.nodes.variables import NODE_ENV, assignments
 from dpu_operator.plan.ovnkube.tenant_copies import required
 from dpu_operator.plan.tenant import node_identity as identity
@@ -45,10 +46,11 @@ def main(arguments: argparse.Namespace) -> int:
             raise UserError(
                 f"{name[:60]!r} is not a valid node name.", "Use a name from `kubectl get nodes` in the tenant."
             )
+    claimed: set[str] = set()
     if arguments.kubeconfig or arguments.context:
         access = admin_access(arguments.kubeconfig or os.environ.get("KUBECONFIG"), arguments.context or "")
-        config, mapped = asyncio.run(_from_infra(access, config))
-        nodes |= mapped
+        config, confirmed, claimed = asyncio.run(_from_infra(access, config))
+        nodes |= confirmed
     release = arguments.release or text_at(config, "status", "tenantVersion")
     purpose = build_purpose(
         config,
@@ -57,16 +59,22 @@ def main(arguments: argparse.Namespace) -> int:
         node_identity=arguments.node_identity == "on",
         card_macs=arguments.card_macs,
         maintenance=arguments.maintenance,
+        token_renewal=arguments.renewal == "on",
     )
     objects = tenant_rbac.objects(purpose)
     if arguments.output == "json":
         console.show_json({"apiVersion": "v1", "kind": "List", "items": objects})
     else:
         console.show_document(yaml.safe_dump_all(objects, sort_keys=False, explicit_start=True))
+    if purpose.node_role is None and (unconfirmed := sorted(claimed - nodes)):
+        console.warn(
+            f"DPUs are also mapped to {listed(unconfirmed, len(unconfirmed))}, but a DPU can make that claim itself. "
+            "Add --node for each that is a DPU's host. Never name a control plane node."
+        )
     if purpose.node_role is None and not nodes:
         console.warn(
             "No tenant node is known, so the account for the DPUs has no permissions yet. Name the DPUs' hosts with "
-            "--node, or pass the infra cluster's --kubeconfig once its DPUs are mapped.",
+            "--node.",
         )
         return 3
     return 0
@@ -80,6 +88,7 @@ def build_purpose(
     node_identity: bool = True,
     card_macs: bool = False,
     maintenance: bool = False,
+    token_renewal: bool = True,
 ) -> Purpose:
     """Return the inputs for the accounts' roles in a tenant of this OpenShift release, by default a current one.
 
@@ -108,6 +117,7 @@ def build_purpose(
         nodes=sorted(nodes),
         sriov_namespace=SRIOV_NAMESPACE if card_macs else "",
         maintenance=maintenance,
+        token_renewal=token_renewal,
     )
 
 
@@ -120,8 +130,10 @@ def watched(topology: Topology) -> tuple[TenantKey, ...]:
     return tuple(dict.fromkeys(keys))
 
 
-async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str]]:
-    """Return the resource with its live status, and the tenant nodes that its DPUs are or will be mapped to.
+async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str], set[str]]:
+    """Return the resource with its live status, the confirmed hosts, and all hosts that its DPUs are mapped to.
+
+    A host is confirmed if the tenant has handed it over, or if ConfigMap env-overrides names it. No DPU can do either.
 
     Raises:
         UserError: the cluster is unreachable or rejects a request.
@@ -139,4 +151,6 @@ async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str]]:
     seen = Seen(Visibility.PRESENT if overrides else Visibility.ABSENT, overrides)
     mapped = map_nodes(members, tenant=UNSEEN_TENANT, env_overrides=seen, current=now).entries.values()
     status = {"status": live["status"]} if live and "status" in live else {}
-    return {**config, **status}, {entry.tenant_node for entry in mapped} | {entry.tenant_node for entry in now.values()}
+    named = {override_variables(overrides, name_of(dpu)).get(TENANT_NODE_VARIABLE) for dpu in members}
+    claimed = {entry.tenant_node for entry in mapped}
+    return {**config, **status}, {entry.tenant_node for entry in now.values()} | (claimed & named), claimed

@@ -110,12 +110,23 @@ def checked_token(token: str) -> str:
 
 def token_claims(token: str) -> dict[str, Any]:
     """Return a JWT's claims without verifying its signature, or {} if the token is not a JWT."""
+    return _token_part(token, 1)
+
+
+def token_key_id(token: str) -> str:
+    """Return the ID of the key that a JWT claims to be signed with, or ''."""
+    key = _token_part(token, 0).get("kid")
+    return key if isinstance(key, str) else ""
+
+
+def _token_part(token: str, index: int) -> dict[str, Any]:
     parts = token.split(".")
+    part = parts[index] if len(parts) == 3 else ""
     try:
-        claims = json.loads(base64.urlsafe_b64decode(parts[1] + "=" * (-len(parts[1]) % 4))) if len(parts) == 3 else {}
+        fields = json.loads(base64.urlsafe_b64decode(part + "=" * (-len(part) % 4)))
     except (ValueError, RecursionError):
         return {}
-    return claims if isinstance(claims, dict) else {}
+    return fields if isinstance(fields, dict) else {}
 
 
 def token_validity(token: str) -> Validity:

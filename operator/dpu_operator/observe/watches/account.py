@@ -6,35 +6,22 @@ every minute.
 """
 
 import asyncio
-import re
 from collections.abc import Callable
 
-from dpu_operator.kinds import ROLE_BINDING, SERVICE_ACCOUNT
+from dpu_operator.kinds import ROLE_BINDING
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.kubeconfig.certificates import token_claims
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import WATCH_SECONDS
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.objects import Ref
+from dpu_operator.observe.credentials import account_of
 from dpu_operator.observe.watches.group import WatchGroup
 
 SHORT = 60
 """Duration in seconds of the watch that is restarted to detect a revocation."""
 RECHECK_DELAYS = (0.5, 11.5)
 """Seconds after a change at which access is checked again. An API server caches a valid token for ten seconds."""
-_SUBJECT = re.compile(r"system:serviceaccount:([a-z0-9-]{1,63}):([a-z0-9.-]{1,253})")
-
-
-def account_of(access: Access) -> Ref | None:
-    """Return the token's ServiceAccount, unless the token is also bound to another object. It is not verified."""
-    claims = token_claims(access.token)
-    try:
-        found = _SUBJECT.fullmatch(claims["sub"])
-        bound = claims["kubernetes.io"].keys() - {"namespace", "serviceaccount", "warnafter"}
-    except (TypeError, KeyError, AttributeError):
-        return None
-    return Ref(SERVICE_ACCOUNT, found[1], found[2]) if found and not bound else None
 
 
 def own_objects(access: Access, namespace: str) -> tuple[Ref, ...]:

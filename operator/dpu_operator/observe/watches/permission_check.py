@@ -5,11 +5,10 @@ The checks are access reviews, so the tenant never sees a request that it would 
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Generic, TypeVar
+from typing import Generic, Protocol, TypeVar
 
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
-from dpu_operator.model.clusters import DpuPermissions, DrainPermissions
 
 AGAIN = 60.0
 """Seconds between checks while a permission is missing. No event signals that one was granted."""
@@ -17,8 +16,16 @@ AGAIN_CAP = 600.0
 """The longest interval between checks while the tenant is unreachable."""
 
 
+class Result(Protocol):
+    """What a check has found."""
+
+    @property
+    def complete(self) -> bool:
+        """Whether the check need not be repeated."""
+
+
 N = TypeVar("N")
-R = TypeVar("R", bound=DpuPermissions | DrainPermissions)
+R = TypeVar("R", bound=Result)
 
 
 class PermissionCheck(Generic[N, R]):

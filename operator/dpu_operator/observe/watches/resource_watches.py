@@ -28,8 +28,9 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import HostWork, Patch, TenantPlan
 from dpu_operator.observe import clusters, credentials, once
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR, OPERAND_SELECTOR, WRITTEN_KINDS, operand_pod
-from dpu_operator.observe.watches import dpu_permissions, drain_permissions
+from dpu_operator.observe.watches import dpu_cluster, dpu_permissions, drain_permissions
 from dpu_operator.observe.watches.group import WatchGroup
+from dpu_operator.observe.watches.host_claims import Claim, HostClaims
 from dpu_operator.observe.watches.infra import InfraWatches
 from dpu_operator.observe.watches.leases import HealthLeases
 from dpu_operator.observe.watches.object_store import ObjectStore, Stores
@@ -38,7 +39,8 @@ from dpu_operator.observe.watches.starting_pods import StartingPods
 from dpu_operator.observe.watches.tenant import ONLY_SHOWN, TenantWatches
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_operator.plan.tenant.cluster_identity import cluster_id, is_expected, tenant_id
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import kubeconfig_name
+from dpu_operator.plan.tenant.cluster_identity import cluster_id, is_expected, recorded_id, tenant_id
 from dpu_operator.registry.resolver import Resolver
 
 SYNC_TIMEOUT = 15.0
@@ -61,6 +63,7 @@ class Shared(Protocol):
     images: Mapping[str, str]
     delivery: Kind
     registries: Resolver
+    claims: HostClaims
     clock: Callable[[], dt.datetime]
 
     def tenant_client(self, access: Access, on_over_budget: Callable[[str], None] = ...) -> Cluster:
@@ -103,6 +106,9 @@ class ResourceWatches:
             DpuPermissions(), on_change=notify, check=dpu_permissions.read, refused=dpu_permissions.until_refused
         )
         self._drain_permissions = PermissionCheck(DrainPermissions(), on_change=notify, check=drain_permissions.read)
+        self._dpu_cluster = PermissionCheck(
+            dpu_cluster.Comparison(), on_change=functools.partial(on_tenant, None, None), check=dpu_cluster.compare
+        )
         self._last_access: Access | None = None
         self._credential = Credential()
         self._readings: dict[str, tuple[Seen, credentials.Reading]] = {}
@@ -219,6 +225,8 @@ class ResourceWatches:
     async def want(self, plan: TenantPlan) -> bool:
         """Start observing what else this plan needs. Return whether new data was read, which calls for another plan."""
         self._controller.registries.need(self._uid, plan.lookups_needed)
+        identity = plan.facts.get("tenantID") or recorded_id(self.config)
+        self._controller.claims.update(self._uid, Claim(self.owner, identity, plan.claimed_hosts))
         tenant = self.tenant
         if tenant is None:
             return False
@@ -269,6 +277,8 @@ class ResourceWatches:
         enough = tenant.all_settled if to_report else tenant.settled
         if not (enough and self._controller.registries.settled(self._uid)):
             return max(0.0, SYNC_TIMEOUT - (now - max(self._tenant_since, listed)))
+        if not self._dpu_cluster.settled:
+            return max(0.0, SYNC_TIMEOUT - (now - self._dpu_cluster.requested_at))
         pending = [
             each.requested_at
             for each in (self._pod_permissions, self._drain_permissions, tenant.drains)
@@ -334,14 +344,28 @@ class ResourceWatches:
             source, config, others=others, delivery=controller.delivery, now=controller.clock()
         )
         reading = self._node_reading()
+        comparison = self._compare_with_tenant(reading.access)
         return dataclasses.replace(
             infra,
-            node_credential=reading.credential,
+            node_credential=comparison.applied_to(reading.credential, kubeconfig_name(infra)),
+            node_credential_unverified=not comparison.done,
+            claimed_by_others=controller.claims.of_others(self._uid),
             dpu_permissions=self._pod_permissions.of(reading.access),
             lookups=controller.registries.results(),
             queries_registries=True,
             images=controller.images,
         )
+
+    def _compare_with_tenant(self, of_dpus: Access | None) -> dpu_cluster.Comparison:
+        """Return whether the DPUs' kubeconfig is for the resource's tenant, and start a check if that takes one."""
+        if of_dpus is None or self.tenant is None or self.verified_client is None:
+            return self._dpu_cluster.of(of_dpus)
+        if dpu_cluster.has_same_endpoint(of_dpus, self.tenant.access):
+            self._dpu_cluster.want(None, None)
+            return dpu_cluster.Comparison(done=True)
+        found = cluster_id(self.tenant_object(TenantKey.CLUSTER_VERSION))
+        self._dpu_cluster.want(of_dpus, (self.tenant.access, found))
+        return self._dpu_cluster.of(of_dpus)
 
     async def _list_gates(self) -> dict[Ref, clusters.Listing]:
         """List the drain gates' controllers, then their pods. A denied list is omitted, so that its watch is used."""
@@ -395,10 +419,9 @@ class ResourceWatches:
 
     async def close_tenant(self) -> None:
         """Stop the tenant's watches and checks. The last known state is kept until `refresh` restarts them."""
-        await asyncio.gather(
-            self._pod_permissions.close(), self._drain_permissions.close(), self._starting_pods.close()
-        )
-        for check in (self._pod_permissions, self._drain_permissions):
+        checks = (self._pod_permissions, self._drain_permissions, self._dpu_cluster)
+        await asyncio.gather(*(check.close() for check in checks), self._starting_pods.close())
+        for check in checks:
             check.want(None, None)
         if (tenant := self.tenant) is not None:
             self._before, self.tenant = self.tenant_cluster(), None

@@ -94,7 +94,7 @@ def _findings(situation: Situation, drain_facts: dict[str, Fact]) -> Findings:
         message = "No pod on its host has lost its network in a reboot."
         common.append(Fact(Subject.PODS, State.HEALTHY, message, Reason.CONNECTED))
     return Findings(
-        mapping=mapping.findings(infra, situation.members, situation.wanted.problems),
+        mapping=mapping.findings(infra, situation.members, situation.mapping, situation.wanted.problems),
         drains=drain_facts,
         pods=host_pods.after_reboots(tenant, reboots),
         common=tuple(common),

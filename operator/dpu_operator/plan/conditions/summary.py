@@ -12,7 +12,7 @@ from dpu_operator.plan.pods import waiting
 from dpu_operator.reasons import Course, Reason, known_reason
 
 TYPES = ("Available", "Progressing", "Degraded")
-WARNINGS = (Reason.EXPIRES_SOON, Reason.VERSION_DIFFERS)
+WARNINGS = (Reason.EXPIRES_SOON, Reason.RENEWAL_FAILED, Reason.VERSION_DIFFERS)
 """An administrator has to act, but everything still works. Any other problem comes first."""
 
 

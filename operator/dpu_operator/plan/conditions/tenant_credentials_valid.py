@@ -16,6 +16,7 @@ from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
+from dpu_operator.plan.tenant import token_renewal
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
 from dpu_operator.reasons import Reason
 
@@ -26,7 +27,8 @@ WARN = dt.timedelta(days=30)
 SHORT_LIVED_SHARE = 10
 """For a short-lived credential, the warning starts in the last tenth of its lifetime instead.
 
-A bound ServiceAccount token may be valid for only an hour, and its issuer renews it.
+A bound ServiceAccount token may be valid for only an hour, and its issuer renews it. A token of our own two
+accounts has no such issuer, so it gets the full warning if it lasts twice as long.
 """
 
 
@@ -34,15 +36,17 @@ def warning_time(credential: Credential) -> dt.datetime | None:
     """Return when to start warning about the expiry, or None if the credential does not expire."""
     if credential.expires is None:
         return None
-    warn = WARN
-    if credential.issued is not None:
-        warn = min(WARN, (credential.expires - credential.issued) / SHORT_LIVED_SHARE)
-    return credential.expires - max(warn, dt.timedelta(0))
+    if credential.issued is None:
+        return credential.expires - WARN
+    lifetime = credential.lifetime or dt.timedelta(0)
+    if credential.account in token_renewal.ACCOUNTS and lifetime >= 2 * WARN:
+        return credential.expires - WARN
+    return credential.expires - min(WARN, lifetime / SHORT_LIVED_SHARE)
 
 
 def wake_at(credential: Credential, now: dt.datetime) -> dt.datetime | None:
-    """Return when the credential next enters its warning period or expires, or None."""
-    moments = (warning_time(credential), credential.expires)
+    """Return when the credential is next due for renewal, enters its warning period or expires, or None."""
+    moments = (token_renewal.due_at(credential), warning_time(credential), credential.expires)
     return min((moment for moment in moments if moment is not None and moment > now), default=None)
 
 
@@ -101,14 +105,14 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
     denied = _check_permissions(infra, wanted.identity.method)
     if denied is not None:
         return denied
-    soon = _check_expiry(f"Secret {infra.namespace}/{name}", tenant.credential, infra.now)
+    soon = _check_expiry(infra, name, tenant.credential)
     if soon is None and node_name and node_name != name:
-        soon = _check_expiry(f"Secret {infra.namespace}/{node_name}", infra.node_credential, infra.now)
+        soon = _check_expiry(infra, node_name, infra.node_credential)
     if soon is not None:
         return soon
     end = f"expires on {_date(tenant.credential.expires)}" if tenant.credential.expires else "has no known expiry date"
     if tenant.link.state is LinkState.UP:
-        accepted = f"{what} is accepted by the tenant's API server, and {end}."
+        accepted = f"{what} is accepted by the tenant's API server, and {end}.{_renewal_date(tenant.credential)}"
         if infra.dpu_permissions.everything:
             unlimited = (
                 f"{accepted} The DPUs' kubeconfig in Secret {infra.namespace}/{node_name or name} is a cluster "
@@ -163,7 +167,7 @@ def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition
         names = ", ".join(allowed.refused[:3]) + (" and others" if len(allowed.refused) > 3 else "")
         what = f"The kubeconfig in {secret} may not impersonate {names}, which the tenant's node identity requires"
         # With `--node` for the new host alone, the printed role would lock out all other hosts.
-        command = "`dpu-operator tenant-rbac -f FILE --kubeconfig INFRA`"
+        command = "`dpu-operator tenant-rbac -f FILE --kubeconfig INFRA`, with --node for each new host"
         return _invalid(Reason.MAY_NOT_IMPERSONATE, f"{what}. {remedy(command)}.")
     if allowed.request_certificates is False:
         return _invalid(
@@ -201,12 +205,21 @@ def _check_usable(secret: str, credential: Credential, now: dt.datetime) -> Cond
     return None
 
 
-def _check_expiry(secret: str, credential: Credential, now: dt.datetime) -> Condition | None:
+def _check_expiry(infra: InfraCluster, secret: str, credential: Credential) -> Condition | None:
+    what = f"The {credential.what or 'credential'} in Secret {infra.namespace}/{secret}"
+    expires = f"{what} expires on {_date(credential.expires)}"
+    if (problem := infra.renewal_problems.get(secret)) and token_renewal.due_at(credential):
+        return _invalid(Reason.RENEWAL_FAILED, f"{expires}, and could not be renewed. {problem}")
     warn = warning_time(credential)
-    if warn is None or warn > now:
+    if warn is None or warn > infra.now:
         return None
-    what = f"The {credential.what or 'credential'} in {secret} expires on {_date(credential.expires)}"
-    return _invalid(Reason.EXPIRES_SOON, f"{what}. Put a new kubeconfig into it before that.")
+    remedy = "Before that, run `dpu-operator add-tenant`, or put a new kubeconfig into it."
+    return _invalid(Reason.EXPIRES_SOON, f"{expires}. {remedy}")
+
+
+def _renewal_date(credential: Credential) -> str:
+    due = token_renewal.due_at(credential) if credential.renewal == token_renewal.ENABLED else None
+    return f" The operator renews it on {_date(due)}." if due else ""
 
 
 def _invalid(reason: Reason, message: str) -> Condition:

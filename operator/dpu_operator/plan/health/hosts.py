@@ -3,6 +3,7 @@
 import dataclasses
 import datetime as dt
 from collections.abc import Collection, Iterable, Sequence
+from typing import NamedTuple
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
@@ -23,6 +24,7 @@ from dpu_operator.plan.nodes.host_label import (
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
+from dpu_operator.plan.tenant.cluster_identity import recorded_id, tenant_id
 from dpu_operator.reasons import Reason
 
 HAND_OVER_TIMEOUT = dt.timedelta(minutes=30)
@@ -145,8 +147,7 @@ def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping
     if mapping.unknown or infra.pool.object is None or infra.nodes_visibility is not Visibility.PRESENT:
         return []
     labels = {text_at(dpu_host_label(tenant), "key"), POOL_LABEL}
-    claimed = {*mapping.tenant_nodes.values(), *mapping.rejected.values()}
-    found = {name_of(node) for node in tenant.nodes if labels & labels_of(node).keys()} - claimed
+    found = {name_of(node) for node in tenant.nodes if labels & labels_of(node).keys()} - mapping.claimed
     if found and (siblings := sibling_dpus(infra, tenant)):
         # Another resource's DPUs may serve them. Its mapping is only visible as annotations and as a count.
         found = set() if len(found) <= siblings else found - _annotated_hosts(infra, set(map(name_of, members)))
@@ -155,12 +156,25 @@ def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping
 
 def sibling_dpus(infra: InfraCluster, tenant: TenantCluster) -> int:
     """Count the DPUs that other resources have mapped in this tenant, including those that name no tenant server."""
-    return sum(mapped for server, mapped in map(mapped_in_tenant, infra.others) if server in ("", tenant.link.server))
+    own = tenant_id(tenant) or recorded_id(infra.config)
+    return sum(
+        other.dpus
+        for other in map(mapped_in_tenant, infra.others)
+        if (other.tenant_id == own if own and other.tenant_id else other.server in ("", tenant.link.server))
+    )
 
 
-def mapped_in_tenant(config: Obj) -> tuple[str, int]:
-    """Return the server of a resource's tenant, and how many DPUs it has mapped there."""
-    return text_at(config, "status", "tenantServer"), dig(config, "status", "dpus", "mapped") or 0
+class Mapped(NamedTuple):
+    """A resource's tenant, and how many DPUs it has mapped there."""
+
+    tenant_id: str
+    server: str
+    dpus: int
+
+
+def mapped_in_tenant(config: Obj) -> Mapped:
+    server, dpus = text_at(config, "status", "tenantServer"), dig(config, "status", "dpus", "mapped") or 0
+    return Mapped(recorded_id(config), server, dpus)
 
 
 def _annotated_hosts(infra: InfraCluster, members: Collection[str]) -> set[str]:

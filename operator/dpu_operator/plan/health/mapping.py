@@ -7,6 +7,7 @@ from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.health import Fact, State, Subject, state_of, worst
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
 from dpu_operator.plan.nodes.labels import unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
@@ -26,14 +27,29 @@ def evaluate(node: Obj, mapping: NodeMapping, finding: Fact | None) -> Fact:
     return Fact(Subject.MAPPING, State.HEALTHY, f"{dpu} is mapped to the tenant's node {host}.")
 
 
-def findings(infra: InfraCluster, members: Sequence[Obj], problems: Sequence[Problem]) -> dict[str, Fact]:
-    """Return, by DPU, what the commands do not observe: a second ovnkube, or a variable that the plan has rejected."""
+def findings(
+    infra: InfraCluster, members: Sequence[Obj], mapping: NodeMapping, problems: Sequence[Problem]
+) -> dict[str, Fact]:
+    """Return, by DPU, what the commands do not observe: a second ovnkube, a shared host, or a rejected variable."""
     rejected = {problem.node: problem for problem in reversed(problems)}
     found = {}
     for node in members:
-        if problem := next(iter(shared_dpus(infra, (node,))), rejected.get(name_of(node))):
-            found[name_of(node)] = as_fact(problem)
+        dpu = name_of(node)
+        if problem := next(iter(shared_dpus(infra, (node,))), _shared_host(infra, dpu, mapping) or rejected.get(dpu)):
+            found[dpu] = as_fact(problem)
     return found
+
+
+def _shared_host(infra: InfraCluster, dpu: str, mapping: NodeMapping) -> Problem | None:
+    host = mapping.tenant_nodes.get(dpu) or mapping.rejected.get(dpu)
+    others = sorted(owner for owner, hosts in infra.claimed_by_others.items() if host in hosts)
+    if not others:
+        return None
+    return Problem(
+        Reason.TENANT_NODE_SHARED,
+        f"{dpu} is mapped to the tenant's node {host}, and so is a DPU of {listed(others)}.",
+        "Correct the mapping that is wrong, or the Secret if that resource is meant for another tenant.",
+    )
 
 
 def as_fact(problem: Problem) -> Fact:

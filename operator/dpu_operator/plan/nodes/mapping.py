@@ -85,6 +85,11 @@ class NodeMapping:
         return {dpu: entry.tenant_node for dpu, entry in self.entries.items()}
 
     @cached_property
+    def claimed(self) -> frozenset[str]:
+        """The tenant nodes that DPUs are mapped to, including those that they cannot serve."""
+        return frozenset((*self.tenant_nodes.values(), *self.rejected.values()))
+
+    @cached_property
     def remark(self) -> str:
         """The text for the condition: the warnings, then the DPUs that were mapped by MAC address."""
         doubts = list(self.remarks.values())

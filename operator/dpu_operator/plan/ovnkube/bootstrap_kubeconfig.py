@@ -1,9 +1,14 @@
-"""Renders Secret `ovnkube-node-bootstrap`, with which ovnkube requests its certificate under node identity.
+"""Renders Secret `ovnkube-node-bootstrap`, with which ovnkube authenticates to the tenant.
 
-It is derived from the pods' kubeconfig and is the same for all DPUs. The bootstrap kubeconfig has one cluster, one
-user, one context, and a placeholder that the start script replaces with the DPU's tenant node. The token or key is in a
-separate file, which client-go reloads, so renewing a token restarts nothing. The start script watches the other files:
-the server, its CA, and the kubeconfig.
+It is derived from the DPUs' kubeconfig and is the same for all DPUs. It has two kubeconfigs, so that running pods keep
+theirs while the tenant switches node identity on or off:
+
+- `kubeconfig` requests a certificate under node identity. The start script replaces its placeholder with the DPU's
+  tenant node.
+- `config` is used directly without node identity.
+
+The token is in a separate file, which client-go reloads, so renewing it restarts nothing. The start script watches the
+other files.
 """
 
 import base64
@@ -22,7 +27,9 @@ from dpu_shared.kubeconfig import current_context, read_document
 
 BOOTSTRAP = "ovnkube-node-bootstrap"
 MOUNT = "/tenant-bootstrap"
-"""The Secret's mount path in the ovnkube containers."""
+"""The Secret's mount path in the ovnkube containers with node identity."""
+DIRECT_MOUNT = "/tenant-kubeconfig"
+"""Its mount path without node identity."""
 PLACEHOLDER = "@TENANT_K8S_NODE@"
 """Occurs once in the kubeconfig. The start script replaces it with the tenant node's name."""
 GROUPS = ("system:nodes", "system:authenticated")
@@ -37,8 +44,8 @@ class Parts(NamedTuple):
     token: str
     certificate: str
     key: str
-    unusable: str
-    """The name of a setting that cannot be passed to ovnkube, or ''."""
+    options: dict[str, str]
+    """The cluster's settings that ovnkube does not support together with a node certificate."""
 
 
 def node_user(tenant_node: str) -> str:
@@ -54,7 +61,7 @@ def bootstrap_ref(namespace: str) -> Ref:
     return Ref(SECRET, namespace, BOOTSTRAP)
 
 
-def bootstrap_secret(infra: InfraCluster) -> Obj | Problem:
+def bootstrap_secret(infra: InfraCluster, *, node_identity: bool = True) -> Obj | Problem:
     """Return the Secret, or the problem that prevents it. A problem never quotes the kubeconfig's content."""
     name = kubeconfig_name(infra)
     where = f"Secret {infra.namespace}/{name}"
@@ -67,21 +74,21 @@ def bootstrap_secret(infra: InfraCluster) -> Obj | Problem:
     if parts is None:
         return Problem(
             Reason.NODE_KUBECONFIG_UNUSABLE,
-            f"The kubeconfig in {where} can't be read, and the DPUs' bootstrap kubeconfig is derived from it.",
+            f"The kubeconfig in {where} can't be read, and that of the DPUs' pods is derived from it.",
             "Put the tenant's kubeconfig there, under the key `config`.",
         )
-    if not parts.ca:
+    if node_identity and not parts.ca:
         return Problem(
             Reason.KUBECONFIG_UNSUITED,
             f"The kubeconfig in {where} has no certificate-authority-data, which the DPUs' ovnkube needs.",
             "Add it: `kubectl config set-cluster <name> --embed-certs --certificate-authority=<file with the "
             "server's CA>`.",
         )
-    if parts.unusable:
+    if node_identity and parts.options:
         return Problem(
             Reason.KUBECONFIG_UNSUITED,
-            f"The kubeconfig in {where} has {parts.unusable}, which ovnkube does not support together with a node "
-            "certificate.",
+            f"The kubeconfig in {where} has {min(parts.options)}, which ovnkube does not support together with a "
+            "node certificate.",
             "Set spec.nodeKubeConfigFile to a kubeconfig that reaches the tenant's API server without it.",
         )
     made: Obj = {"apiVersion": "v1", "kind": "Secret", "metadata": meta(infra, BOOTSTRAP), "type": "Opaque"}
@@ -90,8 +97,18 @@ def bootstrap_secret(infra: InfraCluster) -> Obj | Problem:
 
 def _data(parts: Parts) -> dict[str, str]:
     identity = {"token": _encoded(parts.token)} if parts.token else {"tls.crt": parts.certificate, "tls.key": parts.key}
+    data = {"config": _encoded(json.dumps(_direct_kubeconfig(parts), indent=1)), **identity}
+    if not parts.ca or parts.options:
+        return data
     config = json.dumps(kubeconfig(parts.server, by_token=bool(parts.token)), indent=1)
-    return {"kubeconfig": _encoded(config), "server": _encoded(parts.server), "ca.crt": parts.ca, **identity}
+    return {"kubeconfig": _encoded(config), "server": _encoded(parts.server), "ca.crt": parts.ca, **data}
+
+
+def _direct_kubeconfig(parts: Parts) -> Obj:
+    authority = {"certificate-authority-data": parts.ca} if parts.ca else {}
+    pair = {"client-certificate-data": parts.certificate, "client-key-data": parts.key}
+    user = {"tokenFile": f"{DIRECT_MOUNT}/token"} if parts.token else pair
+    return _document("dpus", {"server": parts.server, **authority, **parts.options}, user)
 
 
 def kubeconfig(server: str, *, by_token: bool) -> Obj:
@@ -100,13 +117,17 @@ def kubeconfig(server: str, *, by_token: bool) -> Obj:
     fields = ("tokenFile",) if by_token else ("client-certificate", "client-key")
     user: Obj = {field: f"{MOUNT}/{file}" for field, file in zip(fields, files, strict=True)}
     user |= {"as": node_user(PLACEHOLDER), "as-groups": list(GROUPS)}
+    return _document("bootstrap", {"server": server, "certificate-authority": f"{MOUNT}/ca.crt"}, user)
+
+
+def _document(name: str, cluster: Obj, user: Obj) -> Obj:
     return {
         "apiVersion": "v1",
         "kind": "Config",
-        "clusters": [{"name": "tenant", "cluster": {"server": server, "certificate-authority": f"{MOUNT}/ca.crt"}}],
-        "users": [{"name": "bootstrap", "user": user}],
-        "contexts": [{"name": "bootstrap", "context": {"cluster": "tenant", "user": "bootstrap"}}],
-        "current-context": "bootstrap",
+        "clusters": [{"name": "tenant", "cluster": cluster}],
+        "users": [{"name": name, "user": user}],
+        "contexts": [{"name": name, "context": {"cluster": "tenant", "user": name}}],
+        "current-context": name,
     }
 
 
@@ -120,7 +141,7 @@ def _parts(encoded: str) -> Parts | None:
             token=text_at(context.user, "token").strip(),
             certificate=_pem(text_at(context.user, "client-certificate-data")),
             key=_pem(text_at(context.user, "client-key-data")),
-            unusable=next((name for name in ("proxy-url", "tls-server-name") if text_at(context.cluster, name)), ""),
+            options={key: text for key in ("proxy-url", "tls-server-name") if (text := text_at(context.cluster, key))},
         )
     except (ValueError, UserError):
         return None

@@ -5,14 +5,13 @@ the CNI plugin, which a DPU does not run. This module fills in what differs betw
 """
 
 from collections.abc import Mapping
-from typing import Any
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.plan.objects import manifest, meta, scripts, stamp
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT, kubeconfig_name
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, ImageChoice
 from dpu_operator.plan.ovnkube.service_account import SERVICE_ACCOUNT_NAME
 from dpu_operator.plan.ovnkube.settings import DpuSettings, is_pod_value
@@ -65,7 +64,7 @@ def daemon_set(
     """Render the DaemonSet.
 
     Args:
-        infra: provides the namespace and the names of Secrets.
+        infra: provides the namespace and the owner.
         topology: the tenant's topology.
         image: the image to run. Its `image` must not be None.
         pool_selector: `spec.nodeSelector` of the pool.
@@ -95,7 +94,6 @@ def daemon_set(
         _fill_env(container, variables)
         if container["name"] in ("ovnkube-controller", "ovnkube-node") and arguments:
             container["args"] = arguments
-    _volume(pod, "tenant-kubeconfig")["secret"]["secretName"] = kubeconfig_name(infra)
     if method is IdentityMethod.BOOTSTRAP:
         _use_bootstrap_secret(pod, infra.owner)
     return stamp(result)
@@ -126,7 +124,7 @@ def with_update_strategy(daemon_set: Obj, *, at_once: int, held: bool, notes: Ma
 
 
 def _use_bootstrap_secret(pod: Obj, owner: str) -> None:
-    """Mount the bootstrap Secret instead of the kubeconfig, and set the variables that make ovnkube use it."""
+    """Mount the Secret for node identity, and set the variables that make ovnkube request a certificate."""
     volume = {"name": "tenant-bootstrap", "secret": {"secretName": BOOTSTRAP, "defaultMode": 0o400}}
     pod["volumes"] = [volume if each["name"] == "tenant-kubeconfig" else each for each in pod["volumes"]]
     mount = {"name": "tenant-bootstrap", "mountPath": MOUNT, "readOnly": True}
@@ -146,10 +144,6 @@ def _fill_env(container: Obj, variables: Mapping[str, str]) -> None:
     for variable in container.get("env", []):
         if "value" not in variable and "valueFrom" not in variable:
             variable["value"] = variables[variable["name"]]
-
-
-def _volume(pod: Obj, name: str) -> Any:
-    return next(volume for volume in pod["volumes"] if volume["name"] == name)
 
 
 def _arguments(topology: Topology, settings: DpuSettings, addresses: tuple[str, ...]) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.nodes.variables import TenantNetwork, gateway_mode, node_env, node_env_ref
 from dpu_operator.plan.objects import content_hash
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import bootstrap_ref, bootstrap_secret
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import bootstrap_ref, bootstrap_secret, kubeconfig_name
 from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, SCRIPTS, daemon_set, db_addresses, dpu_conf_map, scripts_map
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.service_account import (
@@ -122,10 +122,12 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
         node_remarks = tuple(variables.remarks)
 
     identity = find_identity(tenant, detection)
-    bootstrap = bootstrap_secret(infra) if identity.method is IdentityMethod.BOOTSTRAP else identity.problem
+    bootstrap = identity.problem or bootstrap_secret(infra, node_identity=identity.method is IdentityMethod.BOOTSTRAP)
+    if isinstance(bootstrap, dict) and infra.node_credential_unverified:
+        bootstrap = _unless_changed(infra, bootstrap)
     if isinstance(bootstrap, dict):
         objects.append(bootstrap)
-    elif identity.method is not IdentityMethod.KUBECONFIG:
+    else:
         keep.add(bootstrap_ref(infra.namespace))
 
     operand = _operand(
@@ -143,6 +145,17 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
     omitted, notes = (settings.omitted, settings.notes) if isinstance(settings, DpuSettings) else ((), ())
     notes = (*notes, detection.note) if detection.note else notes
     return Desired(tuple(objects), tuple(problems), frozenset(keep), omitted, identity, notes, node_remarks)
+
+
+def _unless_changed(infra: InfraCluster, bootstrap: Obj) -> Obj | Problem:
+    """Return the Secret if the DPUs have it already. Another one must wait until its cluster is known."""
+    if bootstrap["data"] == map_at(infra.live.get(bootstrap_ref(infra.namespace)), "data"):
+        return bootstrap
+    return Problem(
+        Reason.TENANT_NOT_READ,
+        f"The DPUs get the kubeconfig in Secret {kubeconfig_name(infra)} when it has been compared with the tenant.",
+        "Wait for the tenant's API server to respond.",
+    )
 
 
 def _settings(
@@ -193,13 +206,6 @@ def _operand(
             Reason.TENANT_OBJECTS_INCOMPLETE,
             f"DaemonSet ovnkube-node is left as it is, because {', '.join(absent)} can't be written now.",
             "See the condition TenantObjectsSynced.",
-        )
-    if infra.node_credential.problem:
-        # Do not replace working pods with pods that mount a missing or unusable Secret.
-        return Problem(
-            Reason.NODE_KUBECONFIG_UNUSABLE,
-            infra.node_credential.problem,
-            infra.node_credential.hint,
         )
     if image.image is None:
         return Problem(Reason.NO_IMAGE, image.what, image.hint)

@@ -13,8 +13,9 @@ from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import WATCH_SECONDS, ListWatch
 from dpu_operator.model.objects import Ref
+from dpu_operator.observe.credentials import account_of
 from dpu_operator.observe.watches import account
-from dpu_operator.observe.watches.account import SHORT, OwnAccount, account_of
+from dpu_operator.observe.watches.account import SHORT, OwnAccount
 from dpu_operator.observe.watches.object_store import ObjectStore
 from tests.unit.operator.server import ApiServer
 from tools.programs.waiting import until

@@ -3,9 +3,10 @@
 import pytest
 
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
-from dpu_operator.commands.tenant_rbac.plan import MAINTENANCE, OPERATOR, Purpose
+from dpu_operator.commands.tenant_rbac.plan import MAINTENANCE, Purpose
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError
+from dpu_operator.model.objects import OPERATOR_ACCOUNT
 from dpu_operator.observe.watches import drain_permissions
 
 ACCESS = Access(server="https://api.tenant.example:6443", ca_pem="", token="x", fingerprint="one")
@@ -66,7 +67,7 @@ async def test_each_printed_permission_is_checked():
     granted = {
         (verb, resource)
         for item in printed
-        if item["kind"] == "ClusterRole" and item["metadata"]["name"] in (OPERATOR, MAINTENANCE)
+        if item["kind"] == "ClusterRole" and item["metadata"]["name"] in (OPERATOR_ACCOUNT, MAINTENANCE)
         for rule in item["rules"]
         for resource in rule["resources"]
         for verb in rule["verbs"]

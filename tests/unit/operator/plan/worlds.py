@@ -131,7 +131,7 @@ def example_infra(**spec):
     config["spec"] |= spec
     found = list(objects_in(EXAMPLES / "infra"))
     one = {obj["kind"]: obj for obj in found if obj["kind"] != "Node"}
-    return infra_with(
+    infra = infra_with(
         config,
         pool=seen(one["MachineConfigPool"]),
         infra_ovnkube=seen(one["DaemonSet"]),
@@ -140,10 +140,11 @@ def example_infra(**spec):
         nodes_visibility=Visibility.PRESENT,
         live_complete=True,
     )
+    return with_kubeconfig(infra)
 
 
-def with_kubeconfig(infra):
-    """Add the Secret with the tenant's kubeconfig, from which node identity derives its bootstrap Secret."""
+def pods_kubeconfig(name="tenant-kubeconfig", namespace="tenant-1"):
+    """Return a Secret with the tenant's kubeconfig, from which that of the DPUs' pods is derived."""
     config = {
         "clusters": [
             {"name": "c", "cluster": {"server": "https://192.0.2.10:6443", "certificate-authority-data": "Y2E="}}
@@ -153,8 +154,14 @@ def with_kubeconfig(infra):
         "current-context": "x",
     }
     data = base64.b64encode(yaml.safe_dump(config).encode()).decode()
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "tenant-kubeconfig"}, "data": {"config": data}}
-    return dataclasses.replace(infra, live={**infra.live, Ref(SECRET, infra.namespace, "tenant-kubeconfig"): secret})
+    metadata = {"name": name, "namespace": namespace}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {"config": data}}
+
+
+def with_kubeconfig(infra):
+    name = infra.spec.get("nodeKubeConfigFile", "tenant-kubeconfig")
+    secret = pods_kubeconfig(name, infra.namespace)
+    return dataclasses.replace(infra, live={**infra.live, Ref(SECRET, infra.namespace, name): secret})
 
 
 @dataclasses.dataclass(frozen=True)

@@ -175,7 +175,7 @@ def test_missing_required_object_exits_3(capsys, kubeconfig):
 def test_unserved_resource_type_counts_as_absent(capsys, kubeconfig):
     refuse(lambda verb, ref: ApiError(404, "NotFound", "no") if ref.kind.plural == "clusterversions" else None)
 
-    async def allowed(*_):
+    async def allowed(*_, **__):
         return True
 
     original = Tenant.review_access

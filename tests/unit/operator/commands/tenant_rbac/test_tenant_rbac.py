@@ -243,17 +243,27 @@ def put(ref, **fields):
 
 
 @pytest.mark.usefixtures("infra")
-def test_mapped_nodes_are_read_from_the_infra_cluster(capsys):
+def test_claim_alone_is_not_printed(capsys):
+    put(Ref(CONFIG_MAP, "tenant-1", "env-overrides"), data={"dpu-1": "TENANT_K8S_NODE=dpu-host-1\n"})
     put(Ref(CONFIG_MAP, "tenant-1", "ovnkube-node-env"), data={"dpu-9": "TENANT_K8S_NODE=dpu-host-9\n"})
-    users = {
-        name
-        for _, resource, name, _ in granted(
-            rules(printed(capsys, "--kubeconfig", "x", "--node", "dpu-host-7"), "ClusterRole", "dpu-ovnkube")
-        )
-        if resource == "users"
+    _, out, err = run(capsys, "tenant-rbac", "-f", CONFIG, "--kubeconfig", "x", "--node", "dpu-host-2")
+    permissions = granted(rules(list(yaml.safe_load_all(out)), "ClusterRole", "dpu-ovnkube"))
+    users = {name for _, resource, name, _ in permissions if resource == "users"}
+    # from env-overrides, from --node, and from the DPUs' current configuration
+    assert users == {f"system:node:dpu-host-{number}" for number in (1, 2, 9)}
+    assert "also mapped to dpu-host-0, but" in err
+
+
+@pytest.mark.parametrize(("renewal", "accounts"), [("on", {"dpu-operator", "dpu-ovnkube"}), ("off", set())])
+def test_tokens_may_be_requested_for_both_accounts_only(capsys, renewal, accounts):
+    objects = printed(capsys, "--node", "dpu-host-0", "--token-renewal", renewal)
+    found = {
+        (obj["metadata"].get("namespace"), name)
+        for obj in objects
+        for _, resource, name, _ in granted(obj.get("rules", ()))
+        if resource == "serviceaccounts/token"
     }
-    # from the Nodes' annotations, from the DPUs' current configuration, and from --node
-    assert users == {f"system:node:dpu-host-{number}" for number in (0, 1, 2, 7, 9)}
+    assert found == {("dpu-network-operator", account) for account in accounts}
 
 
 @pytest.mark.usefixtures("infra")

@@ -137,7 +137,7 @@ def test_row_not_present(any_plan):
     text = yaml.safe_dump(any_plan.daemon_set)
     assert "cni" not in text.lower()
     assert "preStop" not in text
-    assert "bootstrap" not in text
+    assert "OVN_IDENTITY" not in text
     assert "/var/lib/kubelet" not in text
 
 
@@ -148,18 +148,10 @@ def test_mounts_and_volumes_match(any_plan):
 
 def test_row_api(any_plan):
     volume = next(v for v in any_plan.pod["volumes"] if v["name"] == "tenant-kubeconfig")
-    assert volume["secret"]["secretName"] == "tenant-kubeconfig"
-    assert volume["secret"]["items"] == [{"key": "config", "path": "config"}]
+    assert volume["secret"] == {"secretName": "ovnkube-node-bootstrap", "defaultMode": 0o400}
     assert any_plan.pod["automountServiceAccountToken"] is False
     env = {e["name"]: e.get("value") for e in any_plan.container(names(any_plan)[-1])["env"]}
     assert env["K8S_TOKEN"], "ovnkube does not start without a token of some kind"
-
-
-def test_pods_use_the_node_kubeconfig_if_there_is_one():
-    plan = planned(infra=example_infra(nodeKubeConfigFile="weaker"))
-    volume = next(v for v in plan.pod["volumes"] if v["name"] == "tenant-kubeconfig")
-    assert volume["secret"]["secretName"] == "weaker"
-    assert "tenant-kubeconfig" not in {e.get("value") for c in plan.pod["containers"] for e in c.get("env", [])}
 
 
 def test_row_probes(any_plan):

@@ -33,6 +33,7 @@ INTERCONNECT = [
     "ConfigMap/ovnkube-config-dpu",
     "ConfigMap/ovnkube-node-scripts",
     "ConfigMap/ovnkube-node-env",
+    "Secret/ovnkube-node-bootstrap",
     "DaemonSet/ovnkube-node",
 ]
 
@@ -123,7 +124,7 @@ def test_malformed_settings_are_copied_but_not_used():
 def test_unusable_node_kubeconfig_keeps_the_daemon_set():
     refused = Credential(seen=Visibility.ABSENT, problem="Secret other does not exist.", hint="Create it.")
     plan = planned(infra=dataclasses.replace(example_infra(), node_credential=refused))
-    assert kept(plan) == {"DaemonSet/ovnkube-node"}
+    assert kept(plan) == {"DaemonSet/ovnkube-node", "Secret/ovnkube-node-bootstrap"}
     assert set(plan.names) == set(INTERCONNECT) - kept(plan)
     assert plan.reasons == ["NodeKubeconfigUnusable"]
 

@@ -164,5 +164,7 @@ def test_wait_for_host_mentions_the_4_20_webhook():
     world.tenant_object(TenantKey.IDENTITY_WEBHOOK, webhook())
     world.converge()
     world.daemon_set_controller(ready=2)
+    world.converge()  # the end of the rollout
+    world.daemon_set_controller(ready=2)
     assert world.condition("OvnKubeReady").reason == "WaitingForHost"
     assert "the webhook of release 4.20.3 may reject" in world.condition("OvnKubeReady").message

@@ -174,7 +174,7 @@ def test_bootstrap_kubeconfig_impersonates_the_kubelet():
     secret = bootstrap_secret(infra_with())
     assert isinstance(secret, dict)
     data = decoded(secret)
-    assert set(data) == {"kubeconfig", "server", "ca.crt", "token"}
+    assert set(data) == {"kubeconfig", "server", "ca.crt", "token", "config"}
     config = json.loads(data["kubeconfig"])
     (user,) = config["users"]
     assert user["user"] == {
@@ -338,10 +338,36 @@ def test_node_identity_mounts_the_bootstrap_secret(tenant):
 @pytest.mark.parametrize("tenant", [INTERCONNECT, single_zone_tenant(), with_identity(central_tenant())])
 def test_without_node_identity_the_kubeconfig_is_mounted(tenant):
     plan = planned(tenant, infra_with(ovnKubeImage="image"))
-    assert f"Secret/{BOOTSTRAP}" not in plan.names
-    assert "tenant-kubeconfig" in {v["name"] for v in plan.pod["volumes"]}
+    mounts = {m["name"]: m["mountPath"] for c in plan.pod["containers"] for m in c["volumeMounts"]}
+    (user,) = json.loads(decoded(plan.one("Secret", BOOTSTRAP))["config"])["users"]
+    assert user["user"] == {"tokenFile": f"{mounts['tenant-kubeconfig']}/token"}
     assert "OVN_IDENTITY" not in str(plan.daemon_set)
-    assert bootstrap_ref("tenant-1") not in plan.desired.keep, "its remaining objects are deleted"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        with_cluster(proxy_url="http://proxy.example:3128"),
+        with_cluster(tls_server_name="api.tenant.example"),
+        with_cluster(certificate_authority_data=""),
+        with_user(**CERTIFICATE),
+    ],
+)
+def test_without_node_identity_every_setting_is_kept(text):
+    data = decoded(bootstrap_secret(infra_with(text), node_identity=False))
+    derived = data["config"].replace('"tokenFile": "/tenant-kubeconfig/token"', f'"token": "{data.get("token")}"')
+    assert dataclasses.replace(vet(derived), fingerprint="") == dataclasses.replace(vet(text), fingerprint="")
+
+
+def test_switch_of_node_identity_keeps_the_files_of_running_pods():
+    assert bootstrap_secret(infra_with(), node_identity=False) == bootstrap_secret(infra_with(), node_identity=True)
+
+
+def test_unverified_kubeconfig_does_not_reach_the_dpus():
+    infra = dataclasses.replace(infra_with(), node_credential_unverified=True)
+    assert bootstrap_ref("tenant-1") in planned(with_identity(), infra).desired.keep
+    delivered = dataclasses.replace(infra, live={**infra.live, bootstrap_ref("tenant-1"): bootstrap_secret(infra)})
+    assert not planned(with_identity(), delivered).desired.keep
 
 
 def test_a_renewed_credential_rolls_no_pod():
@@ -351,7 +377,11 @@ def test_a_renewed_credential_rolls_no_pod():
 
 @pytest.mark.parametrize(
     "broken",
-    [infra_with(with_cluster(proxy_url="http://proxy.example:3128")), infra_with("no kubeconfig"), example_infra()],
+    [
+        infra_with(with_cluster(proxy_url="http://proxy.example:3128")),
+        infra_with("no kubeconfig"),
+        dataclasses.replace(example_infra(), live={}),
+    ],
 )
 def test_running_pods_are_kept_if_the_secret_fails(broken):
     plan = planned(with_identity(), broken)

@@ -311,6 +311,32 @@ data:
 
     '
 ---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: ovnkube-node-bootstrap
+  namespace: tenant-1
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+    app.kubernetes.io/part-of: dpu-network-operator
+  annotations:
+    dpu.openshift.io/owner: tenant-1/cluster
+    dpu.openshift.io/content-hash: 41a1126a9284d5ca88e7d4ae50d05f3d
+  ownerReferences:
+  - apiVersion: dpu.openshift.io/v1
+    kind: OVNKubeConfig
+    name: cluster
+    uid: 0b8f2c3a-0000-4000-8000-000000000001
+    controller: true
+    blockOwnerDeletion: false
+type: Opaque
+data:
+  kubeconfig: ewogImFwaVZlcnNpb24iOiAidjEiLAogImtpbmQiOiAiQ29uZmlnIiwKICJjbHVzdGVycyI6IFsKICB7CiAgICJuYW1lIjogInRlbmFudCIsCiAgICJjbHVzdGVyIjogewogICAgInNlcnZlciI6ICJodHRwczovLzE5Mi4wLjIuMTA6NjQ0MyIsCiAgICAiY2VydGlmaWNhdGUtYXV0aG9yaXR5IjogIi90ZW5hbnQtYm9vdHN0cmFwL2NhLmNydCIKICAgfQogIH0KIF0sCiAidXNlcnMiOiBbCiAgewogICAibmFtZSI6ICJib290c3RyYXAiLAogICAidXNlciI6IHsKICAgICJ0b2tlbkZpbGUiOiAiL3RlbmFudC1ib290c3RyYXAvdG9rZW4iLAogICAgImFzIjogInN5c3RlbTpub2RlOkBURU5BTlRfSzhTX05PREVAIiwKICAgICJhcy1ncm91cHMiOiBbCiAgICAgInN5c3RlbTpub2RlcyIsCiAgICAgInN5c3RlbTphdXRoZW50aWNhdGVkIgogICAgXQogICB9CiAgfQogXSwKICJjb250ZXh0cyI6IFsKICB7CiAgICJuYW1lIjogImJvb3RzdHJhcCIsCiAgICJjb250ZXh0IjogewogICAgImNsdXN0ZXIiOiAidGVuYW50IiwKICAgICJ1c2VyIjogImJvb3RzdHJhcCIKICAgfQogIH0KIF0sCiAiY3VycmVudC1jb250ZXh0IjogImJvb3RzdHJhcCIKfQ==
+  server: aHR0cHM6Ly8xOTIuMC4yLjEwOjY0NDM=
+  ca.crt: Y2E=
+  config: ewogImFwaVZlcnNpb24iOiAidjEiLAogImtpbmQiOiAiQ29uZmlnIiwKICJjbHVzdGVycyI6IFsKICB7CiAgICJuYW1lIjogInRlbmFudCIsCiAgICJjbHVzdGVyIjogewogICAgInNlcnZlciI6ICJodHRwczovLzE5Mi4wLjIuMTA6NjQ0MyIsCiAgICAiY2VydGlmaWNhdGUtYXV0aG9yaXR5LWRhdGEiOiAiWTJFPSIKICAgfQogIH0KIF0sCiAidXNlcnMiOiBbCiAgewogICAibmFtZSI6ICJkcHVzIiwKICAgInVzZXIiOiB7CiAgICAidG9rZW5GaWxlIjogIi90ZW5hbnQta3ViZWNvbmZpZy90b2tlbiIKICAgfQogIH0KIF0sCiAiY29udGV4dHMiOiBbCiAgewogICAibmFtZSI6ICJkcHVzIiwKICAgImNvbnRleHQiOiB7CiAgICAiY2x1c3RlciI6ICJ0ZW5hbnQiLAogICAgInVzZXIiOiAiZHB1cyIKICAgfQogIH0KIF0sCiAiY3VycmVudC1jb250ZXh0IjogImRwdXMiCn0=
+  token: b2YtdGhlLXBvZHM=
+---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -323,7 +349,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.14.9
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: 134434f8f171bd689feda1fb7af18a9e
+    dpu.openshift.io/content-hash: fd5c775b66270808bbc64dc9892268ab
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -353,7 +379,7 @@ spec:
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: bb4cf8f037a75c641744c4da779876ee
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: 2400792352799043f5f537814d63a5c5
+        dpu.openshift.io/hash-scripts: 79951a5ce89830404f28387d0e41d6bc
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
@@ -648,11 +674,8 @@ spec:
           defaultMode: 420
       - name: tenant-kubeconfig
         secret:
-          secretName: tenant-kubeconfig
+          secretName: ovnkube-node-bootstrap
           defaultMode: 256
-          items:
-          - key: config
-            path: config
       - name: ovn-cert
         secret:
           secretName: ovn-cert

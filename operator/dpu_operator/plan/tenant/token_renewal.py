@@ -1,0 +1,43 @@
+"""Decides when the operator replaces the tokens in a resource's Secrets.
+
+Nothing is stored apart from the tokens: each states when it was issued and when it expires, and its successor gets the
+same lifetime. Only tokens of the two accounts of `tenant-rbac` are renewed. Any other credential has another owner.
+"""
+
+import datetime as dt
+
+from dpu_operator.kinds import SECRET, SERVICE_ACCOUNT
+from dpu_operator.model.clusters import Credential, InfraCluster, LinkState, TenantCluster
+from dpu_operator.model.fields import text_at
+from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, OPERATOR_ACCOUNT, Ref
+from dpu_operator.model.planned import Renewal
+
+ENABLED, DISABLED = "enabled", "disabled"
+"""The values of RENEWAL_ANNOTATION."""
+
+RENEWAL_AGE = 1 / 3
+"""The share of its lifetime after which a token is renewed. Of 90 days, that leaves 60 for an outage."""
+
+ACCOUNTS = tuple(Ref(SERVICE_ACCOUNT, ACCOUNTS_NAMESPACE, name) for name in (DPUS_ACCOUNT, OPERATOR_ACCOUNT))
+
+
+def due_at(credential: Credential) -> dt.datetime | None:
+    """Return when to renew a credential, or None if it is not the operator's to renew."""
+    if credential.account not in ACCOUNTS or credential.renewal == DISABLED or not credential.usable:
+        return None
+    if credential.issued is None or credential.lifetime is None:
+        return None
+    return credential.issued + credential.lifetime * RENEWAL_AGE
+
+
+def renewals(infra: InfraCluster, tenant: TenantCluster) -> tuple[Renewal, ...]:
+    """Return the renewals that are due. The DPUs' is first, because the operator's closes the tenant's connections."""
+    if tenant.link.state is not LinkState.UP:
+        return ()
+    due: dict[str, Renewal] = {}
+    for field, credential in (("nodeKubeConfigFile", infra.node_credential), ("kubeConfigFile", tenant.credential)):
+        name, moment = text_at(infra.spec, field), due_at(credential)
+        secret = infra.live.get(Ref(SECRET, infra.namespace, name))
+        if secret and moment and moment <= infra.now and credential.account and credential.lifetime:
+            due[name] = Renewal(secret, credential.account, credential.lifetime, credential.renewal == ENABLED)
+    return tuple(due.values())
