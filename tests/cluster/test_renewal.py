@@ -96,6 +96,7 @@ def test_dpus_get_no_kubeconfig_of_another_cluster(stage):
 
 
 @pytest.mark.long
+@pytest.mark.timeout(5 * TEN_MINUTES)
 def test_ten_minute_tokens_outlast_three_lifetimes(renewing):
     """The operator is killed at another moment of each renewal."""
     first = tokens = give_ten_minute_tokens(renewing)

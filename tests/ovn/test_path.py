@@ -76,6 +76,7 @@ def test_traffic_survives_hand_over_and_take_back(site):
 
 
 @pytest.mark.long
+@pytest.mark.timeout(3 * tokens.TEN_MINUTES)
 def test_traffic_survives_token_renewals(site):
     stage = site.cluster.stage
     site.cluster.hosts("--apply")
