@@ -18,6 +18,7 @@ from dpu_operator.kinds import (
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import dig, list_at, map_at, text_at
 from dpu_operator.model.objects import OWNER_ANNOTATION
+from dpu_operator.plan.delivery.pool_state import CURRENT_CONFIG
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION
@@ -189,7 +190,7 @@ TENANT_NODE_ANNOTATIONS = frozenset(
     {
         symptoms.CHASSIS_ID, symptoms.DPU_HOST_ADDR, symptoms.MGMT_PORT, symptoms.SUBNETS,
         ENCAP_ANNOTATION, GATEWAY_ANNOTATION,
-        HELD_FOR, CORDONED_BEFORE, EXCLUDED, DRAINED_SINCE, PROGRESS, EMPTIED_FOR, FAILED_CHECKS,
+        HELD_FOR, CORDONED_BEFORE, EXCLUDED, DRAINED_SINCE, PROGRESS, EMPTIED_FOR, FAILED_CHECKS, CURRENT_CONFIG,
     }
 )  # fmt: skip
 """The annotations of a tenant's Node that the plan reads."""

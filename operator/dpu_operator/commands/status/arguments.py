@@ -31,6 +31,7 @@ The exit code is 3 unless the DPU is healthy or only waits for the hand-over of 
 
 examples:
   dpu-operator explain dpu-host-1                            a host without network, by its name in the tenant
+  dpu-operator explain worker-0 --tenant tenant-2
   dpu-operator explain dpu-1 -o json
 """
 
@@ -69,6 +70,7 @@ def _explain(commands: Commands) -> None:
     )
     command.add_argument("node", metavar="NODE", type=non_empty, help="the DPU, or its host in the tenant")
     add_infra_kubeconfig(command)
+    add_tenant_filter(command, "where to look for it; required if several tenants have a host of that name")
     add_output(command, "text", "json")
     command.set_defaults(action=_do_explain)
 

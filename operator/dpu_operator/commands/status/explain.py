@@ -11,6 +11,7 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.health import Fact, Health, State, Subject
+from dpu_operator.model.prose import listed
 from dpu_operator.model.shell import quoted
 from dpu_operator.reasons import Course, known_reason
 from dpu_shared import console
@@ -27,7 +28,8 @@ _MARKS = {
 
 def main(arguments: argparse.Namespace) -> int:
     """Print the record. Return 3 unless it is healthy or only waits for its hand-over."""
-    tenant, record = asyncio.run(_find(admin_access(arguments.kubeconfig, arguments.context or ""), arguments.node))
+    access = admin_access(arguments.kubeconfig, arguments.context or "")
+    tenant, record = find(asyncio.run(_read(access, arguments.tenant or "")), arguments.node)
     if arguments.output == "json":
         console.show_json(as_data(tenant, record, with_cause=True))
     else:
@@ -36,20 +38,34 @@ def main(arguments: argparse.Namespace) -> int:
     return 0 if cause is None or known_reason(cause.reason).course is Course.PLANNED else 3
 
 
-async def _find(access: Access, name: str) -> tuple[Tenant, Health]:
-    """Return the record of the DPU with this name, or else of the host with this name.
-
-    Raises:
-        UserError: there is no such record, or the infra cluster does not respond.
-
-    """
+async def _read(access: Access, tenant: str) -> Sequence[Tenant]:
     async with Cluster(access) as cluster:
         # The start times of its containers show whether a pod has missed a reboot of its host.
-        tenants = await read_tenants(cluster, in_full=True)
+        return await read_tenants(cluster, tenant, in_full=True)
+
+
+def find(tenants: Sequence[Tenant], name: str) -> tuple[Tenant, Health]:
+    """Return the record of the DPU with this name, which is unique, or else of the only host with this name.
+
+    Raises:
+        UserError: there is no such record, or there are several.
+
+    """
     found = [(tenant, record) for tenant in tenants for record in tenant.records if name in (record.dpu, record.host)]
     if not name or not found:
         raise _not_found(name, tenants)
-    return min(found, key=lambda pair: pair[1].dpu != name)
+    dpus = [pair for pair in found if pair[1].dpu == name]
+    if len(dpus or found) > 1:
+        raise UserError(
+            f"{name} is ambiguous: it is {_places(found)}.", "Select the tenant with --tenant, or name the DPU."
+        )
+    if dpus and (hosts := [pair for pair in found if pair[1].dpu != name]):
+        console.warn(f"This is the DPU {name}. That is also the name of {_places(hosts)}.")
+    return (dpus or found)[0]
+
+
+def _places(found: Sequence[tuple[Tenant, Health]]) -> str:
+    return listed([f"the host of {record.dpu or 'no DPU'} in {tenant.name}" for tenant, record in found], 10)
 
 
 def _not_found(name: str, tenants: Sequence[Tenant]) -> UserError:

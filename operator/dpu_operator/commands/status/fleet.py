@@ -14,7 +14,7 @@ from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG_POOL, OVN_
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import Item, Result
 from dpu_operator.kube.leader import PLACE
-from dpu_operator.model.clusters import InfraCluster, Seen, TenantCluster, TenantKey, Visibility
+from dpu_operator.model.clusters import InfraCluster, Seen, TenantCluster, Visibility
 from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import clusters
@@ -23,6 +23,7 @@ from dpu_operator.observe.once import listed
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
 from dpu_operator.plan.nodes.variables import NODE_ENV
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME
+from dpu_operator.plan.tenant import cluster_identity
 
 TENANTS_AT_ONCE = 6
 """Limits concurrency so that the first tenants can be shown early, instead of all of them late."""
@@ -30,7 +31,6 @@ TURN = 0.2
 """Seconds after which a tenant gives up its slot: a distant one is slow, but uses little CPU time."""
 SILENCE = 1.0
 """Seconds after which a tenant that has not responded no longer delays the output of the others."""
-_OVNKUBE_CONFIG = TenantKey.OVNKUBE_CONFIG.object_name
 
 Both = tuple[InfraCluster, TenantCluster]
 
@@ -101,7 +101,7 @@ async def start_observing(
                 dpus, tenant_read = await start(number, config)
             finally:
                 settled.set()
-            return _with_copy(await dpus, await tenant_read)
+            return _verified(await dpus, await tenant_read)
 
         async def start(number: int, config: Obj) -> tuple[Awaitable[InfraCluster], Awaitable[TenantCluster]]:
             heard = asyncio.Event()
@@ -163,7 +163,7 @@ async def _infra(
         _by_namespace(cluster, Ref(DAEMON_SET, None, DAEMON_SET_NAME), chosen),
         _one_by_one(
             lambda name: _by_namespace(cluster, Ref(CONFIG_MAP, None, name), chosen),
-            (NODE_ENV, _OVNKUBE_CONFIG, ENV_OVERRIDES),
+            (NODE_ENV, ENV_OVERRIDES),
         ),
     )
     result = []
@@ -202,8 +202,7 @@ async def _by_namespace(cluster: Cluster, ref: Ref, chosen: Awaitable[list[Obj]]
     return {space: Listing(tuple(objects), Visibility.PRESENT) for space, objects in found.items()}
 
 
-def _with_copy(infra: InfraCluster, tenant: TenantCluster) -> Both:
-    """Fill in the tenant's ovnkube-config from its copy in the infra cluster, which saves a request."""
-    copied = infra.live.get(Ref(CONFIG_MAP, infra.namespace, _OVNKUBE_CONFIG))
-    known = {TenantKey.OVNKUBE_CONFIG: Seen(Visibility.PRESENT, copied)} if copied else {}
-    return infra, dataclasses.replace(tenant, objects=known)
+def _verified(infra: InfraCluster, tenant: TenantCluster) -> Both:
+    """Drop what was read if the Secret leads to another cluster, whose hosts may have the same names."""
+    problem = cluster_identity.infra_itself(tenant, infra) or cluster_identity.other_tenant(tenant, infra)
+    return infra, fleet_tenant.unread(problem) if problem else tenant

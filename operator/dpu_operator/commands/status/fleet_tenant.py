@@ -2,18 +2,19 @@
 
 import asyncio
 import dataclasses
-from collections import defaultdict
+from collections.abc import Sequence
 
-from dpu_operator.kinds import LEASE, NODE, POD, SECRET, Obj
+from dpu_operator.commands.common import snapshot
+from dpu_operator.kinds import LEASE, POD, SECRET, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
-from dpu_operator.model.clusters import LinkState, Seen, TenantCluster, TenantLink, Visibility
+from dpu_operator.model.clusters import UNSEEN_TENANT, LinkState, Seen, TenantCluster, TenantLink, Visibility
 from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.model.objects import STARTING, Ref
-from dpu_operator.observe import clusters, credentials
-from dpu_operator.observe.clusters import Listing, Source
+from dpu_operator.observe import credentials
+from dpu_operator.observe.clusters import Listing
 from dpu_operator.observe.once import listed, seen
-from dpu_operator.observe.scope import host_pod, tenant_node
+from dpu_operator.observe.scope import host_pod
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_operator.plan.tenant.topology import minor_of
 
@@ -29,43 +30,45 @@ async def kubeconfig(cluster: Cluster, config: Obj) -> Seen:
 
 
 async def read(secret: Seen, config: Obj, heard: asyncio.Event) -> TenantCluster:
-    """Read the tenant's nodes, the health Leases of its DPUs, and the pods that are scheduled but Pending.
+    """Read the tenant as the other commands do, with its DPUs' Leases and the pods that are scheduled but Pending.
 
     `secret` holds the tenant's kubeconfig. `heard` is set at the tenant's first response, or when reading fails.
     """
     space, name = config["metadata"]["namespace"], text_at(config, "spec", "kubeConfigFile")
     reading = credentials.read(secret, name=name, namespace=space)
-    source: Source = defaultdict(Listing)
-    link, leases, starting = TenantLink(LinkState.UP), Listing(), Listing()
     if reading.access is None:
-        link = TenantLink(LinkState.DOWN, reading.credential.problem or f"Secret {space}/{name} may not be read.")
-    else:
-        try:
-            source[Ref(NODE, None, "")], leases, starting = await _read(reading.access.with_retries(), config, heard)
-        except ClusterError as error:
-            link = TenantLink(LinkState.DOWN, f"{reading.access.host}: {error}.")
-    heard.set()
-    namespace = text_at(config, "spec", "tenantNamespace")
-    made = clusters.tenant_cluster(source, namespace=namespace, credential=reading.credential, link=link)
+        heard.set()
+        return unread(reading.credential.problem or f"Secret {space}/{name} may not be read.")
+    try:
+        return await _read(reading.access.with_retries(), config, heard)
+    except ClusterError as error:
+        return unread(f"{reading.access.host}: {error}.")
+    finally:
+        heard.set()
+
+
+def unread(why: str) -> TenantCluster:
+    return dataclasses.replace(UNSEEN_TENANT, link=TenantLink(LinkState.DOWN, why))
+
+
+async def _read(access: Access, config: Obj, heard: asyncio.Event) -> TenantCluster:
+    # The connect timeout is generous, because parsing infra's responses blocks the event loop meanwhile.
+    async with Cluster(access, request_timeout=REQUEST_TIMEOUT, connect_timeout=REQUEST_TIMEOUT) as client:
+        starting = await listed(client, Ref(POD, None, ""), fields=STARTING)
+        heard.set()
+        namespace = text_at(config, "spec", "tenantNamespace")
+        tenant = await snapshot.tenant_cluster(client, namespace=namespace, card_macs=False)
+        if tenant.nodes_visibility is not Visibility.PRESENT:
+            return unread(f"{access.host}: the operator's account may not list nodes.")
+        leases = await _leases(client, config, tenant.nodes)
     return dataclasses.replace(
-        made,
-        leases={name_of(o).removeprefix(_LEASE_PREFIX): o for o in leases.objects},
-        starting_pods=starting.objects,
+        tenant,
+        leases={name_of(each).removeprefix(_LEASE_PREFIX): each for each in leases.objects},
+        starting_pods=starting.reduced(host_pod).objects,
     )
 
 
-async def _read(access: Access, config: Obj, heard: asyncio.Event) -> tuple[Listing, Listing, Listing]:
-    # The connect timeout is generous, because parsing infra's responses blocks the event loop meanwhile.
-    async with Cluster(access, request_timeout=REQUEST_TIMEOUT, connect_timeout=REQUEST_TIMEOUT) as tenant:
-        # Sequential, with the smallest response first: a second connection would cost more time than it saves.
-        starting = await listed(tenant, Ref(POD, None, ""), fields=STARTING)
-        heard.set()
-        found, _ = await tenant.list(NODE, keep=tenant_node)
-        nodes = Listing(tuple(found), Visibility.PRESENT)
-        return nodes, await _leases(tenant, config, nodes), starting.reduced(host_pod)
-
-
-async def _leases(tenant: Cluster, config: Obj, nodes: Listing) -> Listing:
+async def _leases(tenant: Cluster, config: Obj, nodes: Sequence[Obj]) -> Listing:
     namespace = text_at(config, "spec", "tenantNamespace")
     leases = await listed(tenant, Ref(LEASE, namespace, ""))
     if leases.visibility is Visibility.PRESENT:
@@ -74,7 +77,7 @@ async def _leases(tenant: Cluster, config: Obj, nodes: Listing) -> Listing:
         return Listing()
     # The operator's account may read each by its name.
     slots = asyncio.Semaphore(LEASES_AT_ONCE)
-    hosts = [name_of(node) for node in nodes.objects if DPU_HOST_ADDR in map_at(node, "metadata", "annotations")]
+    hosts = [name_of(node) for node in nodes if DPU_HOST_ADDR in map_at(node, "metadata", "annotations")]
     found = await asyncio.gather(*(_lease(tenant, namespace, host, slots) for host in hosts))
     return Listing(tuple(lease for lease in found if lease is not None))
 

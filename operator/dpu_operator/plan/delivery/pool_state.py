@@ -17,6 +17,7 @@ from dpu_operator.plan.delivery.ignition import ROLE_LABEL
 from dpu_operator.plan.node_index import Nodes, indexed
 
 _MCO = "machineconfiguration.openshift.io/"
+CURRENT_CONFIG = _MCO + "currentConfig"
 _NODE_CONDITIONS = (("Ready", "True"), ("DiskPressure", "False"), ("NetworkUnavailable", "False"))
 DESIRED_CONFIG = f"{_MCO}desiredConfig"
 """Node annotation: the rendered MachineConfig that the machine-config-daemon should apply."""

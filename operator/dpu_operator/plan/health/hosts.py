@@ -11,7 +11,7 @@ from dpu_operator.model.fields import condition, dig, labels_of, name_of, parse_
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.delivery.pool_state import quotable
+from dpu_operator.plan.delivery.pool_state import machine_state, quotable
 from dpu_operator.plan.nodes.host_label import (
     FAILED_CHECKS,
     HOSTS_COMMAND,
@@ -19,6 +19,7 @@ from dpu_operator.plan.nodes.host_label import (
     PROGRESS,
     Progress,
     dpu_host_label,
+    is_for_hosts,
     supports_hosts_command,
 )
 from dpu_operator.plan.nodes.mapping import NodeMapping
@@ -84,9 +85,7 @@ class Hosts:
         if direction := self.transition(host):
             return self._in_transition(node, direction)
         if self._label not in labels_of(node):
-            taken_back = text_at(node, "metadata", "annotations", PROGRESS) == Progress.TAKEN_BACK
-            message = f"Node {host} {'was taken back, and ' if taken_back else ''}has its own network."
-            return Fact(Subject.HOST, State.WAITING, message, Reason.WAITING_FOR_HAND_OVER)
+            return _not_handed_over(node)
         if serving.is_not_ready(node):
             remedy = f"Run `kubectl describe node {quoted(host)}` in the tenant, and check the host's kubelet."
             message = f"Node {host} is not Ready in the tenant."
@@ -120,6 +119,18 @@ class Hosts:
 
 _RIGHT_HOST = (Reason.TENANT_NODE_NOT_LABELLED, Reason.TENANT_NODE_NEEDED, Reason.TENANT_NODE_LABEL_VALUE)
 """Mapping problems that concern the host's label, and leave no doubt about which host it is."""
+
+
+def _not_handed_over(node: Obj) -> Fact:
+    """Return the fact for a host without the label. A Node that was deleted and registered again has lost it."""
+    host = name_of(node)
+    if is_for_hosts(machine_state(node)[0]):
+        message = f"Node {host} runs without Open vSwitch, but is not labelled as a DPU's host, so it has no network."
+        remedy = f"Run `{HOSTS_COMMAND} --apply`, and then the same with `--hand-over {quoted(host)}`."
+        return Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HAND_OVER_INCOMPLETE, remedy)
+    taken_back = "was taken back, and " * (text_at(node, "metadata", "annotations", PROGRESS) == Progress.TAKEN_BACK)
+    message = f"Node {host} {taken_back}has its own network{', but is not Ready' * serving.is_not_ready(node)}."
+    return Fact(Subject.HOST, State.WAITING, message, Reason.WAITING_FOR_HAND_OVER)
 
 
 def failed_verification(node: Obj) -> Fact | None:

@@ -1,6 +1,7 @@
 """The label that makes a tenant leave a node's network to its DPU, and the prerequisites for setting it."""
 
 import enum
+import re
 from collections.abc import Collection, Iterator
 from functools import cached_property
 
@@ -23,6 +24,7 @@ FAILED_CHECKS = "dpu.openshift.io/verification-failed"
 _HOSTS_COMMAND_SINCE = (4, 20)
 """The first release that `dpu-operator hosts` supports."""
 HOSTS_COMMAND = "dpu-operator hosts -f FILE --kubeconfig ADMIN"
+_RENDERED_FOR_HOSTS = re.compile(r"rendered-dpu-host(-[0-9a-f]+)?")
 _BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 
 
@@ -38,6 +40,11 @@ class Progress(enum.StrEnum):
 def is_in_transition(node: Obj) -> bool:
     """Return whether a Node records an unfinished hand-over or take-back."""
     return text_at(node, "metadata", "annotations", PROGRESS) in (Progress.HANDING_OVER, Progress.TAKING_BACK)
+
+
+def is_for_hosts(rendered_config: str) -> bool:
+    """Return whether the name of a rendered MachineConfig shows that it belongs to the hosts' pool."""
+    return _RENDERED_FOR_HOSTS.fullmatch(rendered_config) is not None
 
 
 def dpu_host_label(tenant: TenantCluster) -> Obj:

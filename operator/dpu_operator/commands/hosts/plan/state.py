@@ -1,10 +1,9 @@
 """The observed state of one host and of its DPU."""
 
-import re
 from dataclasses import dataclass
 
 from dpu_operator.commands.hosts.model import HostSide
-from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF, POOL, UNVERIFIED
+from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF, UNVERIFIED
 from dpu_operator.commands.hosts.plan.tenant_objects import RESOURCE_KEY, management_functions, offload
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
@@ -14,7 +13,14 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.pods import controller_of
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
-from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, as_label, dpu_host_label, is_in_transition
+from dpu_operator.plan.nodes.host_label import (
+    POOL_LABEL,
+    PROGRESS,
+    as_label,
+    dpu_host_label,
+    is_for_hosts,
+    is_in_transition,
+)
 
 KEEP_CORDON = "dpu.openshift.io/keep-cordon"
 """Node annotation during a transition: an administrator had cordoned the host, so it stays cordoned afterwards."""
@@ -30,8 +36,6 @@ TAINT = {"key": HOST_LABEL, "effect": "NoSchedule"}
 
 FULL_OVNKUBE = "ovnkube-node"
 """The tenant's DaemonSet for nodes with their own network."""
-
-_RENDERED_FOR_HOSTS = re.compile(rf"rendered-{POOL}(-[0-9a-f]+)?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,12 +111,12 @@ class HostState:
     @property
     def switch_is_off(self) -> bool:
         """Whether the host runs a configuration without Open vSwitch."""
-        return _is_for_hosts(pool_state.machine_state(self.node)[0])
+        return is_for_hosts(pool_state.machine_state(self.node)[0])
 
     @property
     def has_left_own_network(self) -> bool:
         """Whether the host runs without Open vSwitch, or its daemon has been sent a configuration without it."""
-        return any(map(_is_for_hosts, pool_state.machine_state(self.node)[:2]))
+        return any(map(is_for_hosts, pool_state.machine_state(self.node)[:2]))
 
     @property
     def kubelet_is_silent(self) -> bool:
@@ -163,11 +167,6 @@ class ServingDpu:
     def pod(self) -> Obj | None:
         """The DPU's ovnkube-node pod."""
         return next((pod for pod in self.infra.pods if text_at(pod, "spec", "nodeName") == self.name), None)
-
-
-def _is_for_hosts(rendered_config: str) -> bool:
-    """Return whether the name of a rendered MachineConfig shows that it belongs to the hosts' pool."""
-    return _RENDERED_FOR_HOSTS.fullmatch(rendered_config) is not None
 
 
 def daemon_set_of(pod: Obj) -> str:

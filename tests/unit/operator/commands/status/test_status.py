@@ -18,13 +18,18 @@ from dpu_operator.commands.status import explain, fleet, fleet_dpus, fleet_tenan
 from dpu_operator.kinds import DAEMON_SET, NODE, OVN_KUBE_CONFIG, POD, SECRET
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.leader import PLACE
+from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.health import Subject
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_shared import node_report
 from dpu_shared.errors import UserError
+from tests.unit.operator.plan.partial.simulation import merged
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import TIMEOUT, kubeconfig, kubeconfig_secret, tenant_objects
 from tests.unit.operator.worlds import healthy
+from tools.lab.cluster import mco_rules
 from tools.lab.cluster.pki import Authority
 from tools.programs.waiting import until
 
@@ -181,6 +186,55 @@ async def test_agent_warning_is_shown_and_stays_healthy(clusters, capsys):
     warned, other = (explain.text(tenant, record) for record in tenant.records[:2])
     assert f"warning agent          tenant-1-dpu-0: {message}" in warned
     assert (warned[-1], other[-1]) == ("The host's network is not affected by the warning.", "Nothing is broken.")
+
+
+def patch_host(clusters, space, patch):
+    tenant = clusters.tenant(space)
+    tenant.put(merged(tenant.objects[Ref(NODE, None, "dpu-host-1")], patch))
+
+
+NOT_READY = {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}
+
+
+async def test_tenants_own_host_label_hides_no_fault(clusters, capsys):
+    relabelled = json.loads(json.dumps(tenant_objects()).replace(DPU_HOST_LABEL, "example.com/has-dpu"))
+    clusters.tenants["tenant-2.example:6443"] = ApiServer(relabelled)
+    code, out, _ = await run_status(capsys)
+    assert (code, "labelled" in out) == (0, False)
+    patch_host(clusters, "tenant-2", NOT_READY)
+    code, out, _ = await run_status(capsys)
+    assert (code, out.count("host not ready")) == (3, 1)
+
+
+async def test_hosts_of_another_cluster_are_unknown(clusters, capsys):
+    version = TenantKey.CLUSTER_VERSION.ref("")
+    clusters.tenant("tenant-2").patch_now(version, {"spec": {"clusterID": "other"}})
+    code, out, _ = await run_status(capsys, output="json")
+    assert (code, out.count("The state of the host is unknown: The kubeconfig points to cluster other")) == (3, 3)
+
+
+async def test_explain_does_not_guess_between_hosts_of_the_same_name(clusters):
+    patch_host(clusters, "tenant-2", NOT_READY)
+    with pytest.raises(UserError, match="tenant-1-dpu-1 in tenant-1/cluster, the host of tenant-2-dpu-1"):
+        explain.find(await status.read_tenants(clusters.infra), "dpu-host-1")
+    for space, name in (("tenant-2", "dpu-host-1"), ("", "tenant-2-dpu-1")):
+        _, record = explain.find(await status.read_tenants(clusters.infra, space), name)
+        assert record.cause.reason == "HostNotReady"
+
+
+async def test_host_whose_node_was_registered_again_is_unhealthy(clusters, capsys):
+    def register(pool):
+        metadata = {"labels": {DPU_HOST_LABEL: None}, "annotations": {mco_rules.CURRENT: f"rendered-{pool}-5f"}}
+        patch_host(clusters, "tenant-2", {"metadata": metadata, **NOT_READY})
+
+    register("dpu-host")
+    code, out, _ = await run_status(capsys, output="wide")
+    assert (code, "runs without Open vSwitch" in out) == (3, True)
+    register("worker")
+    _, record = explain.find(await status.read_tenants(clusters.infra), "tenant-2-dpu-1")
+    assert (record.state, record.fact(Subject.HOST).message) == (
+        "Waiting", "Node dpu-host-1 has its own network, but is not Ready."
+    )  # fmt: skip
 
 
 async def test_first_tenant_is_shown_before_the_next_is_read(clusters, capsys):
