@@ -7,7 +7,7 @@ import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-from dpu_operator.model.clusters import DrainPermissions, LinkState
+from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.node_report import CARD, State
@@ -23,6 +23,7 @@ from tests.unit.operator.plan.features.test_holds import with_network
 from tests.unit.operator.plan.health.faults import host_not_ready, patch_dpu, patch_host
 from tests.unit.operator.plan.maintenance.test_reboots import pod, rebooted
 from tests.unit.operator.plan.partial.simulation import CORDON, at
+from tests.unit.operator.plan.worlds import with_object
 from tests.unit.operator.worlds import NOW, healthy
 from tools.lab.stage import CHARTS
 from tools.programs.promtool import promtool
@@ -55,9 +56,8 @@ def series(world, *, agents_live):
 
 def alerted(name, dpu):
     """Return an expected firing alert, with its annotation templates expanded."""
-    labels = {"namespace": SPACE, "resource": NAME} | (
-        {"host" if name == "DPUHostWithoutDPU" else "dpu": dpu} if dpu else {}
-    )
+    labels = {} if name == "DPUOperatorDown" else {"namespace": SPACE, "resource": NAME}
+    labels |= {"host" if name == "DPUHostWithoutDPU" else "dpu": dpu} if dpu else {}
     literals = {
         key: re.sub(r"\{\{ \$labels\.(\w+) \}\}", lambda found: labels[found[1]], text)
         for key, text in ALERTS[name]["annotations"].items()
@@ -89,6 +89,15 @@ def may_not_drain(world):
     world.tenant = dataclasses.replace(world.tenant, drain_permissions=DrainPermissions(("evict pods",)))
 
 
+def without_settings(world):
+    world.tenant = with_object(world.tenant, TenantKey.OVNKUBE_CONFIG, Seen(Visibility.ABSENT))
+
+
+def registered_again(world):
+    metadata = {"labels": {DPU_HOST_LABEL: None}, "annotations": {MCO + "currentConfig": "rendered-dpu-host-5f"}}
+    patch_host(world, {"metadata": metadata})
+
+
 def first_card(**state):
     return lambda world: first_node(world, **{CARD: card(**state).to_json()})
 
@@ -101,6 +110,9 @@ def host_down_and_nothing_offloaded(world):
 # Each scenario and its expected alerts, with the DPUs that each names ("" for the whole resource).
 CASES = {
     "healthy": (lambda _: None, {}),
+    "the operator is gone": (lambda _: None, {"DPUOperatorDown": ("",)}),
+    "the tenant's ovnkube.conf is gone": (without_settings, {"DPUTenantDegraded": ("",)}),
+    "a host's Node was registered again": (registered_again, {"DPUNotReady": ("dpu-0",)}),
     "the tenant is unreachable": (lambda w: w.link(LinkState.DOWN), {"DPUTenantUnreachable": ("",)}),
     "the kubeconfig expires tomorrow": (expiring, {"DPUTenantCredentialsNotValid": ("",)}),
     "the tenant has a primary network": (with_network, {"DPUTenantFeatureBreaksHosts": ("",)}),
@@ -138,6 +150,9 @@ def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
     every_node(world, **{CARD: card().to_json()})
     scenario(world)
     every_node(world, **{"dpu.openshift.io/agent-time": NOW.isoformat()})
+    if expected and world.condition("Degraded").status == "True":
+        expected = {**expected, "DPUTenantDegraded": ("",)}
+    scraped = series(world, agents_live=case != "an agent falls silent")
     evaluations = [
         {"eval_time": f"{minute}m", "alertname": name, "exp_alerts": [alerted(name, dpu) for dpu in dpus]}
         for name in ALERTS
@@ -146,7 +161,7 @@ def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
     ]
     test = {
         "interval": "1m",
-        "input_series": list(series(world, agents_live=case != "an agent falls silent")),
+        "input_series": [] if case == "the operator is gone" else list(scraped),
         "alert_rule_test": evaluations,
     }
     (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": [str(rules)], "tests": [test]}))

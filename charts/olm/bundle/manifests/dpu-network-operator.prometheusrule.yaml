@@ -7,6 +7,29 @@ spec:
   groups:
   - name: dpu-network-operator
     rules:
+    - alert: DPUOperatorDown
+      expr: |
+        absent(dpu_operator_info)
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: The DPU operator is not running, or its metrics cannot be read.
+        description: |
+          Hosts keep their network, but no other alert about DPUs can fire, tokens are not renewed, and drains of DPUs
+          wait. Check the pod of Deployment dpu-network-operator, and its log.
+        runbook: docs/troubleshooting.md#by-symptom
+    - alert: DPUTenantDegraded
+      expr: |
+        max by (namespace, resource) (dpu_operator_condition{type="Degraded", status="True"})
+      for: 1h
+      labels:
+        severity: warning
+      annotations:
+        summary: An OVNKubeConfig has needed an administrator for an hour.
+        description: |
+          {{ $labels.resource }} is Degraded. That condition in `oc get okc -A -o yaml` has the cause and the remedy.
+        runbook: docs/troubleshooting.md#available-progressing-degraded
     - alert: DPUTenantUnreachable
       expr: |
         max by (namespace, resource) (
