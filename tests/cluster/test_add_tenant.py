@@ -233,6 +233,7 @@ def test_stolen_dpu_is_shut_out(added, add_tenant):
         assert statuses(tokens(added)) == {200}
         added.wait_condition("TenantCredentialsValid", "True", namespace=SPACE)
     finally:
-        kwok.add_nodes(infra.admin, [kwok.dpu_node(DPUS[2], node["status"]["addresses"][0]["address"])])
+        addresses = {each["type"]: each["address"] for each in node["status"]["addresses"]}
+        kwok.add_nodes(infra.admin, [kwok.dpu_node(DPUS[2], addresses["InternalIP"])])
         kwok.wait_nodes_ready(infra.admin, DPUS)
         map_dpu(added, DPUS[2], HOSTS[2])

@@ -74,6 +74,7 @@ def reader(site, stage, tmp_path):
     return Reader(Shell(site.helm, tmp_path), elsewhere=("### By OLM", "## Without OpenShift"))
 
 
+@pytest.mark.timeout(1800)
 def test_documented_lifecycle_from_install_to_removal(stage, reader):
     install_the_operator(stage, reader)
     prepare_the_tenant(reader)

@@ -85,7 +85,7 @@ def test_demo_shows_all_conditions_and_cleans_up(run):
     assert re.search(r"pod default/web-\S+ runs on dpu-host-\d, with a virtual function", text)
     assert [float(when) for when, _ in steps] == sorted(float(when) for when, _ in steps)
     assert re.search(r"^NAMESPACE +NAME +STATUS +POOL +MACHINECONFIG +OVNKUBE +UNREACHABLE +AGE$", text, re.MULTILINE)
-    assert re.search(r"^tenant-1 +cluster +Ready +dpu +True +True +False +\d+s$", text, re.MULTILINE)
+    assert re.search(r"^tenant-1 +cluster +Ready +dpu +True +True +False +[\dms]+$", text, re.MULTILINE)
     rows = dict(re.findall(r"^  (\w+) +(True|False|Unknown) +[A-Z]\w+ {2,}\S", text, re.MULTILINE))
     assert tuple(rows) == CONDITIONS
     assert rows.items() >= demo.WANTED.items()
