@@ -76,14 +76,17 @@ def test_conditions_track_rollout_and_rollback(stage, change, file):
         stage.wait_condition("HostsConfigured", "True")
 
     reported()
-    stage.lab.mco.timing(render_delay=2, update_seconds=1)
     for new in (True, False):
+        stage.lab.mco.hold_render()
+        stage.lab.mco.stall(DPUS[1])
         change(stage, new=new)
         wait_for_reason(stage, "WaitingForRender", f"of pool dpu does not have the expected file {file}.")
         stage.wait_condition("Progressing", "True")
+        stage.lab.mco.hold_render(held=False)
         wait_for_reason(stage, "Updating", "1 of 3 machines of pool dpu run")
         # After a machine reboots, its agent's earlier report is stale.
         stage.wait_condition("HostsConfigured", "False", reason="StaleReport")
+        stage.lab.mco.resume()
         wait_for_reason(stage, "Applied", "All 3 machines of pool dpu run")
         reported()
         stage.wait_condition("Progressing", "False")

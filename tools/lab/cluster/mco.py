@@ -40,6 +40,7 @@ class Settings:
     drain_timeout: float = 3600
     """Seconds after which a node that cannot be drained is marked Degraded. Drain attempts continue."""
     reboot: bool = True
+    hold_render: bool = False
     stall: tuple[str, ...] = ()
     degrade: tuple[tuple[str, str], ...] = ()
     render_fail: tuple[tuple[str, str], ...] = ()
@@ -57,14 +58,18 @@ class Settings:
 
 
 class Control:
-    """Controls the simulation through the API: `stall`, `degrade`, `render_fail`, `resume` and `timing`."""
+    """Controls the simulation through the API."""
 
     def __init__(self, admin: Client) -> None:
         self._admin = admin
 
-    def stall(self, pool: str) -> None:
-        """Make the pool's nodes start an update and never finish it."""
-        self._configure(stall=[pool])
+    def stall(self, name: str) -> None:
+        """Make a pool's nodes, or one node, start an update and never finish it."""
+        self._configure(stall=[name])
+
+    def hold_render(self, *, held: bool = True) -> None:
+        """Keep every pool at its rendered configuration."""
+        self._configure(hold_render=held)
 
     def degrade(self, node: str, reason: str = "content mismatch for file /etc/lab") -> None:
         """Make a node report that it is Degraded."""
@@ -180,7 +185,7 @@ class MachineConfigOperator:
         if pool["spec"].get("configuration") == wanted:
             self._due.pop(("render", name), None)
             return None
-        if not self._passed(("render", name), settings.render_delay):
+        if settings.hold_render or not self._passed(("render", name), settings.render_delay):
             return None
         with contextlib.suppress(ApiError):  # already exists; the name is a hash of the content
             self._client.create(target)
@@ -238,7 +243,8 @@ class MachineConfigOperator:
             return self._note(item, {rules.STATE: "Working", rules.DRAIN: f"drain-{desired}"}, cordon=True)
         if rules.REAL in notes:
             return item  # a real machine completes the update itself
-        if pool in settings.stall or not self._passed((name_of(item), pool), settings.update_seconds):
+        stalled = pool in settings.stall or name_of(item) in settings.stall
+        if stalled or not self._passed((name_of(item), pool), settings.update_seconds):
             return item
         del self._due[name_of(item), pool]
         if settings.reboot:
