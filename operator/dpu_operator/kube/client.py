@@ -401,7 +401,10 @@ class Cluster:
         `content_type` is that of `data`, or that of the response if there is none.
         """
         headers = self._headers()
-        headers["Accept" if data is None else "Content-Type"] = content_type
+        if data is not None:
+            headers["Content-Type"] = content_type
+        elif content_type != JSON:
+            headers["Accept"] = content_type
         response = await self._transport.session.request(
             method,
             url,
