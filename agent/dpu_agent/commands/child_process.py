@@ -43,24 +43,21 @@ def _child(main: Callable[[], int], code_write: int, parent_read: int) -> NoRetu
         os.read(parent_read, 1)
         _exit(1)
 
+    def finish(code: int) -> NoReturn:
+        with suppress(OSError):
+            if any_running():
+                os.write(code_write, bytes([code]))
+        _exit(code)
+
     threading.Thread(target=exit_with_parent, name="parent", daemon=True).start()
-    signal.signal(signal.SIGINT, _interrupt_once)
-    try:
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
-        code = main()
-    except KeyboardInterrupt:
-        code = 130
+    # Python drops a KeyboardInterrupt that is raised in a finalizer, and the objects of pyudev and ovs have those.
+    # Exiting at once is safe, because a plan may be cut off at any step.
+    signal.signal(signal.SIGINT, lambda *_: finish(130))
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
+    code = main()
     with suppress(OSError):
         sys.stderr.flush()
-        if any_running():
-            os.write(code_write, bytes([code]))
-    _exit(code)
-
-
-def _interrupt_once(*_: object) -> None:
-    """Ignore further signals: a terminal sends Ctrl-C to both processes, and the parent forwards its own."""
-    signal.signal(signal.SIGINT, lambda *_: None)
-    raise KeyboardInterrupt
+    finish(code)
 
 
 def _exit(code: int) -> NoReturn:

@@ -1,5 +1,6 @@
 """Console commands run in a child process, which behaves like the command itself."""
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -16,6 +17,14 @@ from dpu_agent.machine import MachineError
 
 def wait():
     print("waiting", flush=True)
+    threading.Event().wait()
+
+class Finalized:
+    def __del__(self):
+        wait()
+
+def collect():
+    Finalized()
     threading.Event().wait()
 
 def hang():
@@ -51,8 +60,10 @@ def test_command_exits_while_its_child_cannot():
 
 
 @pytest.mark.parametrize("send", [os.kill, os.killpg], ids=["to the parent", "from a terminal"])
-def test_sigint_interrupts_the_child(send):
-    with start("wait()") as process:
+@pytest.mark.parametrize("expression", ["wait()", "collect()"], ids=["while it waits", "in a finalizer"])
+def test_sigint_interrupts_the_child(send, expression):
+    with start(expression) as process, contextlib.ExitStack() as cleanup:
+        cleanup.callback(process.kill)
         assert process.stdout.readline() == "waiting\n"
         send(process.pid, signal.SIGINT)
         assert process.communicate(timeout=TIMEOUT) == ("", "")
