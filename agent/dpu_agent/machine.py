@@ -239,8 +239,8 @@ class Datapath(Protocol):
         """Count the flows to and from the uplink and tunnels. This is costly for ovs-vswitchd, so it is cached."""
         ...
 
-    def recount(self, uplink: str) -> Flows:
-        """Like `flows`, but without the cache."""
+    def recount(self, uplink: str, bridge: str) -> Flows:
+        """Like `flows`, but without the cache, and also by direction."""
         ...
 
 

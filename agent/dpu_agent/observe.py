@@ -27,7 +27,7 @@ from dpu_agent.model.observation import (
 from dpu_agent.plan.missing_bridge import lacks_uplink
 from dpu_agent.plan.offload_problems import unverified_uplink, uplink_name
 from dpu_agent.plan.ports import may_need_disruption, uplink_names
-from dpu_shared.card_report import Firmware, FunctionReport, HealthReporter
+from dpu_shared.card_report import Firmware, FunctionReport
 
 if TYPE_CHECKING:
     from dpu_agent.model.telemetry import CardReadings
@@ -91,15 +91,17 @@ def read_card(machine: Machine, observation: Observation) -> "CardReadings":
     from dpu_agent.model.telemetry import CardReadings  # noqa: PLC0415 - the early stage does not need it
 
     collector, card = _Collector(), machine.card
-    no_reporters: tuple[HealthReporter, ...] = ()
     functions = []
     for address in (function.address for function in observation.functions if function.driver):
         # Health comes first: the kernel has it in memory, while the versions need working firmware.
-        health = collector.query(address, partial(card.health, address), no_reporters)
-        firmware = Firmware()
-        if collector.is_available(address):
-            firmware = collector.query(address, partial(card.firmware, address), firmware)
-        functions.append(FunctionReport(address, firmware, health))
+        try:
+            health = card.health(address)
+        except MachineError as error:
+            collector.record_error(address, error)
+            functions.append(FunctionReport(address, silent=error.errno == errno.ETIMEDOUT))
+        else:
+            firmware = collector.query(address, partial(card.firmware, address), Firmware())
+            functions.append(FunctionReport(address, firmware, health))
     names = {*uplink_names(observation), uplink_name(observation)} - {""}
     speeds = {name: collector.query(name, partial(card.speed, name), None) for name in sorted(names)}
     return CardReadings(tuple(functions), speeds, tuple(collector.unseen))
@@ -107,7 +109,9 @@ def read_card(machine: Machine, observation: Observation) -> "CardReadings":
 
 def read_flows(machine: Machine, observation: Observation) -> Flows | None:
     """Count the observed uplink's flows now. Return None if there is no uplink or the query fails."""
-    return _count_flows(machine.datapath.recount, uplink_name(observation))
+    config = observation.configuration.current or observation.configuration.last_good
+    count = partial(machine.datapath.recount, bridge=config.bridge if config else "")
+    return _count_flows(count, uplink_name(observation))
 
 
 def _count_flows(count: Callable[[str], Flows], uplink: str) -> Flows | None:

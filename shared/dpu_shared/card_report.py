@@ -5,11 +5,11 @@ counters wait for the next heartbeat and cause no additional write.
 """
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from typing import Any, TypeVar
 
 SIZE_LIMIT = 4096
-"""Characters of the annotation. A card with two functions needs about 900."""
+"""Characters of the annotation. A card with two functions needs about 1,300."""
 ITEM_LIMIT = 8
 """Ports, functions, and health reporters of one function. This bounds the number of time series for each DPU."""
 TEXT_LIMIT = 32
@@ -54,6 +54,8 @@ class FunctionReport:
     address: str
     firmware: Firmware = Firmware()
     health: tuple[HealthReporter, ...] = ()
+    silent: bool = False
+    """Whether the health query has timed out, as it does while a firmware recovery hangs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +64,17 @@ class FlowCounts:
 
     total: int
     offloaded: int
+
+
+@dataclass(frozen=True, slots=True)
+class HostFlows:
+    """The host's flows by direction, without those of the DPU itself. One direction can lose its offload alone."""
+
+    inbound: FlowCounts
+    outbound: FlowCounts
+
+    def by_direction(self) -> dict[str, FlowCounts]:
+        return {"inbound": self.inbound, "outbound": self.outbound}
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +87,10 @@ class CardReport:
     functions: tuple[FunctionReport, ...] = ()
     flows: FlowCounts | None = field(default=None, compare=False)
     """None if they could not be counted, or if hardware offload is disabled."""
+    host_flows: HostFlows | None = field(default=None, compare=False)
+    """None if `flows` is, and from older agents."""
+    members: tuple[Link, ...] = field(default=(), compare=False)
+    """The card's ports in the uplink, if that is a bond."""
 
     def to_document(self) -> dict[str, Any]:
         """Return the report as JSON data. Keys are added but never removed."""
@@ -81,7 +98,9 @@ class CardReport:
             "uplink": _link_document(self.uplink) if self.uplink else None,
             "ports": [_link_document(port) for port in self.ports],
             "functions": [_function_document(function) for function in self.functions],
-            "flows": {"total": self.flows.total, "offloaded": self.flows.offloaded} if self.flows else None,
+            "flows": asdict(self.flows) if self.flows else None,
+            "hostFlows": asdict(self.host_flows) if self.host_flows else None,
+            "members": [_link_document(member) for member in self.members],
         }
 
     def to_json(self) -> str:
@@ -101,6 +120,7 @@ def _function_document(function: FunctionReport) -> dict[str, Any]:
             {"name": each.name, "healthy": each.healthy, "errors": each.errors, "recoveries": each.recoveries}
             for each in function.health
         ],
+        "silent": function.silent,
     }
 
 
@@ -110,15 +130,21 @@ def parse(text: str) -> CardReport | None:
         return None
     try:
         document = json.loads(text)
-        uplink, flows = document["uplink"], document["flows"]
+        uplink, flows, of_host = document["uplink"], document["flows"], document.get("hostFlows")
         return CardReport(
             uplink=None if uplink is None else _link(uplink),
             ports=tuple(map(_link, _items(document["ports"]))),
             functions=tuple(map(_function, _items(document["functions"]))),
-            flows=None if flows is None else FlowCounts(_count(flows["total"]), _count(flows["offloaded"])),
+            flows=None if flows is None else _flows(flows),
+            host_flows=None if of_host is None else HostFlows(_flows(of_host["inbound"]), _flows(of_host["outbound"])),
+            members=tuple(map(_link, _items(document.get("members", [])))),
         )
     except (KeyError, TypeError, ValueError, RecursionError):
         return None
+
+
+def _flows(found: Any) -> FlowCounts:
+    return FlowCounts(_count(found["total"]), _count(found["offloaded"]))
 
 
 def _link(found: Any) -> Link:
@@ -128,7 +154,8 @@ def _link(found: Any) -> Link:
 
 def _function(found: Any) -> FunctionReport:
     firmware = Firmware(_text(found["firmware"]["running"]), _text(found["firmware"]["stored"]))
-    return FunctionReport(_text(found["address"]), firmware, tuple(map(_reporter, _items(found["health"]))))
+    health = tuple(map(_reporter, _items(found["health"])))
+    return FunctionReport(_text(found["address"]), firmware, health, _typed(found.get("silent", False), bool))
 
 
 def _reporter(found: Any) -> HealthReporter:

@@ -379,6 +379,9 @@ def test_hung_function_stops_neither_repairs_nor_the_console(vm):
         vm.sh("ovs-vsctl del-port br-ex c1pf0hpf; ovs-vsctl wait-until interface c1pf0hpf 'ofport>=1'")
         document = dpu.status(vm, lambda s: silent in s["message"] and not s["steps"], "the hang to be reported")
         assert document["hostPfMacs"] == macs
+        dpu.status(
+            vm, lambda s: [each["silent"] for each in s["card"]["functions"]] == [False, True], "a silent function"
+        )
         assert dpu.get(vm, "/livez").code == 200
         assert silent in vm.run("dpu-agent apply --dry-run | cat").stdout
         interrupted = vm.run("""set -m; rm -f /run/hung.log; dpu-agent apply --retry-for 3600 >/run/hung.log &

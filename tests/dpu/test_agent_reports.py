@@ -115,18 +115,18 @@ def test_report_tracks_changes_and_outlives_agent(vm, infra):
 def test_card_telemetry_reaches_the_node(vm, infra):
     """`tests/cluster/test_metrics.py` follows the annotation to Prometheus, and `test_telemetry.py` the whole way."""
     vm.knob(0, "stored_firmware", UPDATE)
+    vm.knob(0, "tx_error", 1)
     vm.knob(1, "fw_fatal_error", 1)
     quick_start(vm)
-    healthy = tuple(HealthReporter(name, healthy=True) for name in ("fw", "fw_fatal", "vnic"))
+
+    def reporters(in_error):
+        return tuple(HealthReporter(name, healthy=name != in_error) for name in ("fw", "fw_fatal", "tx", "vnic"))
+
     expected = CardReport(
         uplink=Link("p0", "up", 25000),
         functions=(
-            FunctionReport(FUNCTIONS[0], Firmware(RUNNING, UPDATE), healthy),
-            FunctionReport(
-                FUNCTIONS[1],
-                Firmware(RUNNING, RUNNING),
-                (healthy[0], HealthReporter("fw_fatal", healthy=False), healthy[2]),
-            ),
+            FunctionReport(FUNCTIONS[0], Firmware(RUNNING, UPDATE), reporters(in_error="tx")),
+            FunctionReport(FUNCTIONS[1], Firmware(RUNNING, RUNNING), reporters(in_error="fw_fatal")),
         ),
     )
     try:
@@ -146,6 +146,7 @@ def test_card_telemetry_reaches_the_node(vm, infra):
     finally:
         stop(vm)
         vm.knob(0, "stored_firmware", RUNNING)
+        vm.knob(0, "tx_error", 0)
         vm.knob(1, "fw_fatal_error", 0)
 
 

@@ -56,8 +56,9 @@ def test_faults_of_the_card_raise_alerts(dpu_vm, stage, tmp_path):
         for function in (0, 1):
             vm.knob(function, "stored_firmware", UPDATE)
         vm.knob(1, "fw_error", 1)
-        vm.sh("for port in p0 c1pf0hpf; do ethtool -K $port hw-tc-offload off; done; ovs-appctl revalidator/purge")
+        vm.sh("ethtool -K c1pf0hpf hw-tc-offload off; ovs-appctl revalidator/purge")
         monitoring.wait_for_card_alerts(server, NODE, "DPUCardUnhealthy", "DPUTrafficNotOffloaded", timeout=TIMEOUT)
+        wait_for("host_flows_offloaded > 0", {("inbound",)}, "direction")
         wait_for("health_reporter_error", {(FUNCTIONS[1], "fw")}, "function", "reporter")
         wait_for("firmware_info", {(RUNNING, UPDATE)}, "running", "stored")
         print(dpu.command(vm, "status").stdout, vm.sh("ovs-appctl upcall/show"))

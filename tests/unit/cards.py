@@ -1,18 +1,29 @@
 """Example telemetry of a card, for the tests of both the agent and the operator."""
 
-from dpu_shared.card_report import CardReport, Firmware, FlowCounts, FunctionReport, HealthReporter, Link
+from dpu_shared.card_report import CardReport, Firmware, FlowCounts, FunctionReport, HealthReporter, HostFlows, Link
 from dpu_shared.node_report import NodeReport, State
 
 RUNNING, UPDATE = "24.41.1000", "24.43.2026"
 FUNCTION = "0000:03:00.0"
 
 
-def card(*, link="up", fatal=False, stored=RUNNING, flows=(40, 36)):
-    """Return the report of a card with one port. It is healthy by default."""
+def card(*, link="up", fatal=False, stored=RUNNING, flows=(40, 36), outbound=None, fw_errors=0, silent=False, p1=""):
+    """Return the report of a card with one port, or of a bond if `p1` is that port's state. It is healthy by default.
+
+    Without `outbound`, the flows are not counted by direction, as by older agents.
+    """
     port = Link("p0", link, 25000 if link == "up" else None)
-    health = (HealthReporter("fw", healthy=True), HealthReporter("fw_fatal", not fatal, errors=int(fatal)))
+    health = (HealthReporter("fw", not fw_errors, fw_errors), HealthReporter("fw_fatal", not fatal, int(fatal)))
     function = FunctionReport(FUNCTION, Firmware(RUNNING, stored), health)
-    return CardReport(port, (port,), (function,), FlowCounts(*flows) if flows else None)
+    members = (port, Link("p1", p1)) if p1 else ()
+    return CardReport(
+        Link("bond0", link) if p1 else port,
+        members or (port,),
+        (FunctionReport(FUNCTION, silent=True) if silent else function,),
+        FlowCounts(*flows) if flows else None,
+        HostFlows(FlowCounts(18, 18), FlowCounts(*outbound)) if outbound else None,
+        members,
+    )
 
 
 def node_with(report, time, *, boot="boot-1"):

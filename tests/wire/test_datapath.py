@@ -13,6 +13,7 @@ from dpu_agent.dpu.abandonable import any_running
 from dpu_agent.dpu.datapath import KEPT, VswitchdDatapath
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Flows
+from dpu_shared.card_report import FlowCounts, HostFlows
 from tools.programs.waiting import eventually
 
 FLOWS = """\
@@ -67,6 +68,13 @@ def test_only_uplink_and_tunnel_flows_are_counted(tmp_path):
     assert {(each["method"], *each["params"]) for each in requests} == {("dpctl/dump-flows", "--more", "--names")}
 
 
+def test_directions_leave_out_the_dpus_own_flows(tmp_path):
+    own = "in_port(br-ex),eth(), offloaded:yes, dp:tc, actions:bond0\nin_port(bond0),eth(), dp:ovs, actions:br-ex\n"
+    with vswitchd(tmp_path, result(FLOWS + own)):
+        found = VswitchdDatapath(tmp_path).recount("bond0", "br-ex")
+    assert found == Flows(5, 2, on_wire=2, of_host=HostFlows(inbound=FlowCounts(1, 1), outbound=FlowCounts(2, 0)))
+
+
 def test_empty_datapath_has_no_flows(tmp_path):
     with vswitchd(tmp_path, result("")):
         assert VswitchdDatapath(tmp_path).flows("p0") == Flows(0, 0)
@@ -76,7 +84,7 @@ def test_dump_is_counted_without_being_kept(tmp_path):
     with vswitchd(tmp_path, result(FLOWS * 4000)):
         tracemalloc.start()
         try:
-            assert VswitchdDatapath(tmp_path).recount("bond0") == Flows(12000, 4000, on_wire=4000)
+            assert VswitchdDatapath(tmp_path).recount("bond0", "br-ex").total == 12000
             assert tracemalloc.get_traced_memory()[1] < len(FLOWS) * 4000 / 3
         finally:
             tracemalloc.stop()
@@ -91,7 +99,7 @@ def test_response_is_cached_for_a_while(tmp_path):
         now[0] += KEPT
         part.flows("bond0")
         assert len(requests) == 2
-        part.recount("bond0")
+        part.recount("bond0", "br-ex")
         assert len(requests) == 3
 
 

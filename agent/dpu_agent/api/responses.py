@@ -103,6 +103,7 @@ class FunctionAnswer(BaseModel):
     address: str
     firmware: FirmwareAnswer
     health: list[HealthAnswer]
+    silent: bool
 
 
 class FlowsAnswer(BaseModel):
@@ -112,6 +113,13 @@ class FlowsAnswer(BaseModel):
     offloaded: int
 
 
+class HostFlowsAnswer(BaseModel):
+    """The host's flows by direction, without those of the DPU itself."""
+
+    inbound: FlowsAnswer
+    outbound: FlowsAnswer
+
+
 class CardAnswer(BaseModel):
     """The card's links, firmware and health."""
 
@@ -119,6 +127,8 @@ class CardAnswer(BaseModel):
     ports: list[LinkAnswer]
     functions: list[FunctionAnswer]
     flows: FlowsAnswer | None
+    hostFlows: HostFlowsAnswer | None  # noqa: N815
+    members: list[LinkAnswer]
     unseen: list[UnseenAnswer]
 
 

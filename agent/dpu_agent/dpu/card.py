@@ -1,6 +1,7 @@
 """Reads the card's firmware versions and health reporters through devlink, and its link speeds from /sys."""
 
-from collections.abc import Iterable
+import errno
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from pyroute2 import NetlinkError
@@ -27,12 +28,18 @@ class KernelCard:
         self._calls = AbandonableCalls(_HINT)
 
     def firmware(self, function: str) -> Firmware:
-        found = self._query(f"The firmware query for {function}", devlink.DEVLINK_CMD_INFO_GET, function, dump=False)
+        found = self._query(f"The firmware query for {function}", lambda: send(devlink.DEVLINK_CMD_INFO_GET, function))
         return Firmware(_version(found, "RUNNING"), _version(found, "STORED"))
 
     def health(self, function: str) -> tuple[HealthReporter, ...]:
-        command = devlink.DEVLINK_CMD_HEALTH_REPORTER_GET
-        return reporters(self._query(f"The health query for {function}", command, function, dump=True), function)
+        # Since Linux 6.3, the uplink's reporters `tx` and `rx` are on an auxiliary device (mlx5/core/en/devlink.c).
+        auxiliary = (self._sys / "bus/pci/devices" / function).glob("mlx5_core.eth.*")
+        devices = [("pci", function), *(("auxiliary", each.name) for each in auxiliary)]
+
+        def dump() -> list[Message]:
+            return [message for device in devices for message in _health_of(*device)]
+
+        return reporters(self._query(f"The health query for {function}", dump))
 
     def speed(self, netdev: str) -> int | None:
         def read() -> int | None:
@@ -45,9 +52,9 @@ class KernelCard:
         # Reading this file takes the RTNL lock, which all netdevs share.
         return self._calls.run("The query for link speeds", read, seconds=GET_SECONDS)
 
-    def _query(self, subject: str, command: int, function: str, *, dump: bool) -> list[Message]:
+    def _query(self, subject: str, request: Callable[[], list[Message]]) -> list[Message]:
         try:
-            return self._calls.run(subject, lambda: send(command, function, dump=dump), seconds=GET_SECONDS)
+            return self._calls.run(subject, request, seconds=GET_SECONDS)
         except (NetlinkError, OSError) as error:
             raise MachineError(f"{subject} failed: {error.args[-1]}.", _HINT) from error
 
@@ -61,12 +68,22 @@ def _version(messages: Iterable[Message], kind: str) -> str:
     return ""
 
 
-def reporters(messages: Iterable[Message], function: str) -> tuple[HealthReporter, ...]:
-    """Return the function's health reporters. Those of the same name are merged, because each port can have one."""
+def _health_of(bus: str, device: str) -> list[Message]:
+    """List a device's reporters. Kernels before 6.6 list those of all devices."""
+    try:
+        found = send(devlink.DEVLINK_CMD_HEALTH_REPORTER_GET, device, dump=True, bus=bus)
+    except NetlinkError as error:
+        if bus != "pci" and error.code == errno.ENODEV:  # the auxiliary device is older than its devlink instance
+            return []
+        raise
+    names = ("DEVLINK_ATTR_BUS_NAME", "DEVLINK_ATTR_DEV_NAME")
+    return [message for message in found if tuple(map(message.get_attr, names)) == (bus, device)]
+
+
+def reporters(messages: Iterable[Message]) -> tuple[HealthReporter, ...]:
+    """Return a function's health reporters. Those of the same name are merged, because each port can have one."""
     found: dict[str, HealthReporter] = {}
     for message in messages:
-        if (message.get_attr("DEVLINK_ATTR_BUS_NAME"), message.get_attr("DEVLINK_ATTR_DEV_NAME")) != ("pci", function):
-            continue
         reporter = message.get_attr("DEVLINK_ATTR_HEALTH_REPORTER")
         name, state, errors, recoveries = (
             reporter.get_attr(f"DEVLINK_ATTR_HEALTH_REPORTER_{key}")

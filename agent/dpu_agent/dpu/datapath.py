@@ -4,6 +4,7 @@ import json
 import re
 import socket
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -11,6 +12,7 @@ from pathlib import Path
 from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Flows
+from dpu_shared.card_report import FlowCounts, HostFlows
 
 KEPT = 300.0
 """Seconds for which `flows` caches a result. ovs-vswitchd blocks while it dumps flows, for about 10 ms per thousand."""
@@ -68,12 +70,12 @@ class VswitchdDatapath:
         return str(self._folder / f"ovs-vswitchd.{pid}.ctl")
 
     def flows(self, uplink: str) -> Flows:
-        """Like `recount`, but reuse a result for `KEPT` seconds."""
+        """Like `recount` without the directions, but reuse a result for `KEPT` seconds."""
         if not self._cached or self._cached[0] != uplink or self._clock() >= self._cached[1]:
-            self._cached = (uplink, self._clock() + KEPT, self.recount(uplink))
+            self._cached = (uplink, self._clock() + KEPT, count(self._dump_flows(), uplink))
         return self._cached[2]
 
-    def recount(self, uplink: str) -> Flows:
+    def recount(self, uplink: str, bridge: str) -> Flows:
         """Query ovs-vswitchd for the numbers of its flows and of those that are offloaded.
 
         `upcall/show` would be cheaper, but it also counts as offloaded the flows that tc forwards in software.
@@ -82,7 +84,7 @@ class VswitchdDatapath:
             MachineError: ovs-vswitchd is not running, or did not respond in time.
 
         """
-        return count(self._dump_flows(), uplink)
+        return count(self._dump_flows(), uplink, bridge)
 
     def _dump_flows(self) -> Iterator[str]:
         """Yield the flows as they arrive, because a whole dump can be larger than the agent's memory."""
@@ -117,21 +119,26 @@ def _parsed(text: bytes) -> dict[str, object] | None:
     return found if isinstance(found, dict) else {}
 
 
-def count(lines: Iterable[str], uplink: str) -> Flows:
-    """Count the flows to and from the uplink or a tunnel in the output of `dpctl/dump-flows --more --names`."""
-    total = offloaded = on_wire = 0
+def count(lines: Iterable[str], uplink: str, bridge: str = "") -> Flows:
+    """Count the flows to and from the uplink or a tunnel in the output of `dpctl/dump-flows --more --names`.
+
+    With a `bridge`, also count each direction, without the DPU's own flows, which use that bridge's internal port.
+    """
+
+    def is_external(port: str) -> bool:
+        return port == uplink or bool(_TUNNEL.fullmatch(port))
+
+    total, offloaded = Counter[str](), Counter[str]()
     for line in lines:
-        ports = set(_ports(line))
-        if uplink in ports or any(map(_TUNNEL.fullmatch, ports)):
-            in_hardware = ", offloaded:yes" in line
-            total += 1
-            offloaded += in_hardware
-            on_wire += in_hardware and uplink in ports
-    return Flows(total, offloaded, on_wire)
-
-
-def _ports(line: str) -> Iterator[str]:
-    """Yield the possible port names in a flow: its input port and every word of its actions."""
-    match, _, actions = line.partition(", actions:")
-    yield from _FROM.findall(match)[:1]
-    yield from _WORD.findall(actions)
+        match, _, actions = line.partition(", actions:")
+        source = "".join(_FROM.findall(match)[:1])
+        ports = {source, *_WORD.findall(actions)}
+        if not any(map(is_external, ports)):
+            continue
+        kinds = ["all", "wire"] if uplink in ports else ["all"]
+        if bridge not in ports:
+            kinds.append("inbound" if is_external(source) else "outbound")
+        total.update(kinds)
+        offloaded.update(kinds if ", offloaded:yes" in line else ())
+    of_host = HostFlows(*(FlowCounts(total[kind], offloaded[kind]) for kind in ("inbound", "outbound")))
+    return Flows(total["all"], offloaded["all"], offloaded["wire"], of_host if bridge else None)

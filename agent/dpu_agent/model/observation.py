@@ -10,6 +10,7 @@ import enum
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from dpu_shared.card_report import HostFlows
 from dpu_shared.host_config import HostConfig
 
 _T = TypeVar("_T")
@@ -200,6 +201,8 @@ class Flows:
     """Flows that the card forwards in hardware."""
     on_wire: int = 0
     """Offloaded flows that use the uplink directly. A tunnel flow may be only partly offloaded."""
+    of_host: HostFlows | None = _added(None, rare=True)
+    """Only counted for the telemetry."""
 
 
 class Rules(enum.StrEnum):

@@ -53,8 +53,7 @@ def status_text(status: Document) -> str:
     if status.get("hardwareOffload"):  # older agents do not report it
         offload = _offload(status["hardwareOffload"])
         lines.append(f"Hardware offload: {offload}{_ago(status, 'hardwareOffloadAgeSeconds')}")
-        if (flows := status.get("card", {}).get("flows")) and flows["total"] and not flows["offloaded"]:
-            lines.append(f"  {_NOT_OFFLOADED}")
+        lines.extend(f"  {line}" for line in _not_offloaded(status.get("card", {})))
     if lines[-1]:
         lines.append("")
     if "card" in status:
@@ -107,6 +106,16 @@ def _offload(flows: Document) -> str:
     return f"active on {offloaded} of the uplink's {total} flows" if offloaded else f"none of {total} flows"
 
 
+def _not_offloaded(card: Document) -> Iterator[str]:
+    def is_slow(flows: Document | None) -> bool:
+        return bool(flows and flows["total"] and not flows["offloaded"])
+
+    if is_slow(card.get("flows")):
+        yield _NOT_OFFLOADED
+    elif slow := [direction for direction, flows in (card.get("hostFlows") or {}).items() if is_slow(flows)]:
+        yield f"No {' or '.join(slow)} flow of the host is offloaded. {_NOT_OFFLOADED}"
+
+
 def _ago(status: Document, key: str) -> str:
     return "" if status.get(key) is None else f" (read {status[key]:.0f} s ago)"
 
@@ -114,7 +123,9 @@ def _ago(status: Document, key: str) -> str:
 def _card(card: Document) -> Iterator[str]:
     if card["uplink"]:
         yield f"uplink {_link(card['uplink'])}"
-    yield from (f"port {_link(port)}" for port in card["ports"] if port != card["uplink"])
+    for port in card["ports"]:
+        if port != card["uplink"]:
+            yield f"{'bond member' if port in card.get('members', ()) else 'port'} {_link(port)}"
     for function in card["functions"]:
         address, running, stored = function["address"], function["firmware"]["running"], function["firmware"]["stored"]
         pending = " (active after a reset of the card)" if running and stored and stored != running else ""

@@ -13,9 +13,12 @@ def card_report(observation: Observation, readings: CardReadings, flows: Flows |
     cards = uplink_names(observation)
     ports = tuple(_link(found, readings) for name in sorted(cards) if (found := netdev(observation, name)))
     uplink, can_offload = None, False
+    members: tuple[Link, ...] = ()
     if found := netdev(observation, uplink_name(observation)):
         uplink = _link(found, readings)
         below = ports_below(observation, found.name, cards)
+        if len(below) > 1 or found.kind == "bond":
+            members = tuple(port for port in ports if port.name in below)
         # A new DPU stays in legacy mode until its host's hand-over. Its state reports that; an alert would be wrong.
         can_offload = all(cards[name].mode is EswitchMode.SWITCHDEV for name in below)
         # A bond without link monitoring stays up when all of its ports are down.
@@ -23,8 +26,10 @@ def card_report(observation: Observation, readings: CardReadings, flows: Flows |
             uplink = Link(found.name, "no carrier")
     config = observation.configuration.current or observation.configuration.last_good
     wanted = config is not None and config.hardware_offload is not Offload.DISABLED
-    counts = FlowCounts(flows.total, flows.offloaded) if flows and wanted and can_offload else None
-    return CardReport(uplink, ports, readings.functions, counts)
+    if not (flows and wanted and can_offload):
+        return CardReport(uplink, ports, readings.functions, members=members)
+    counts = FlowCounts(flows.total, flows.offloaded)
+    return CardReport(uplink, ports, readings.functions, counts, flows.of_host, members)
 
 
 def _link(found: Netdev, readings: CardReadings) -> Link:

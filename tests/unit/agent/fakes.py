@@ -170,7 +170,7 @@ class _Face:
     def speed(self, _netdev):
         return 25000
 
-    def recount(self, _uplink):
+    def recount(self, _uplink, bridge):
         return self._part.flows()
 
     def early(self):

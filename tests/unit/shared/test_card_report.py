@@ -20,13 +20,20 @@ ANNOTATION = (
 
 
 def test_format_is_stable():
-    assert card(fatal=True).to_json() == ANNOTATION
-    assert parse(ANNOTATION).to_json() == ANNOTATION
+    written = json.loads(card(fatal=True).to_json())
+    added = written.pop("hostFlows"), written.pop("members"), written["functions"][0].pop("silent")
+    assert (written, added) == (json.loads(ANNOTATION), (None, [], False))
+    assert parse(ANNOTATION).to_json() == card(fatal=True).to_json()
     assert parse(CardReport().to_json()) == CardReport()
 
 
+def test_added_keys_are_read_back():
+    written = card(outbound=(5, 0), silent=True, p1="down").to_json()
+    assert parse(written).to_json() == written
+
+
 def test_unknown_keys_are_ignored():
-    assert parse(ANNOTATION.replace('{"name"', '{"new":1,"name"')).to_json() == ANNOTATION
+    assert parse(ANNOTATION.replace('{"name"', '{"new":1,"name"')).to_json() == card(fatal=True).to_json()
 
 
 @pytest.mark.parametrize(
@@ -44,7 +51,7 @@ def test_malformed_card_is_dropped_and_keeps_the_state(text):
 
 
 @given(
-    st.sampled_from(["uplink", "ports", "functions", "flows"]),
+    st.sampled_from(["uplink", "ports", "functions", "flows", "hostFlows", "members"]),
     st.recursive(
         st.none() | st.integers() | st.text(), lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner)
     ),

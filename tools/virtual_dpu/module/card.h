@@ -74,6 +74,7 @@ struct card_function {
 	bool host_pf_present;
 	struct card_health fw;
 	struct card_health fw_fatal;
+	struct card_health tx; /* of the physical port */
 	struct devlink_health_reporter *vnic;
 
 	/* knobs, under the devlink instance's lock */
@@ -151,6 +152,8 @@ void card_infiniband_destroy(void);
 /* health.c */
 int card_health_create(struct card_function *fn);
 void card_health_destroy(struct card_function *fn);
+int card_port_health_create(struct card_function *fn);
+void card_port_health_destroy(struct card_function *fn);
 void card_health_set(struct card_health *health, bool failing);
 
 /* knobs.c */

@@ -195,6 +195,7 @@ static int stored_firmware_write(struct card_function *fn, char *text)
 
 HEALTH(fw)
 HEALTH(fw_fatal)
+HEALTH(tx)
 
 static int revert_ms_read(struct card_function *fn, char *text)
 {
@@ -235,6 +236,7 @@ static const struct knob knobs[] = {
 	{ "stored_firmware", stored_firmware_read, stored_firmware_write },
 	{ "fw_error", fw_error_read, fw_error_write, .unlocked = true },
 	{ "fw_fatal_error", fw_fatal_error_read, fw_fatal_error_write, .unlocked = true },
+	{ "tx_error", tx_error_read, tx_error_write, .unlocked = true },
 	{ "mode", mode_read, mode_write },
 	{ "fail_sets", fail_sets_read, fail_sets_write },
 	{ "fail_gets", fail_gets_read, fail_gets_write },

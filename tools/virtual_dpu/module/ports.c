@@ -269,11 +269,14 @@ static int uplink_create(struct card_function *fn)
 	err = card_physical_port_register(fn, port_index(fn, VPORT_UPLINK));
 	if (err)
 		return err;
+	err = card_port_health_create(fn);
+	if (err)
+		goto port;
 	fn->uplink.dl.switch_port = card_legacy_switch_id;
 	snprintf(name, sizeof(name), "wire%u", fn->pf);
 	err = far_create(&fn->uplink, name);
 	if (err)
-		goto port;
+		goto health;
 	err = near_create(&fn->uplink, true);
 	if (err)
 		goto far;
@@ -281,6 +284,8 @@ static int uplink_create(struct card_function *fn)
 
 far:
 	far_destroy(&fn->uplink);
+health:
+	card_port_health_destroy(fn);
 port:
 	card_physical_port_unregister(fn);
 	return err;
@@ -324,5 +329,6 @@ void card_ports_destroy(struct card_function *fn)
 	card_host_pf_set(fn, false);
 	near_destroy(&fn->uplink);
 	far_destroy(&fn->uplink);
+	card_port_health_destroy(fn);
 	card_physical_port_unregister(fn);
 }

@@ -79,15 +79,17 @@ def send(
     *attributes: tuple[str, int | str],
     reply: type[Message] = devlink.devlinkcmd,
     dump: bool = False,
+    bus: str = "pci",
 ) -> list[Message]:
-    """Send a devlink request for one PCI function, and return the responses. Call it through `AbandonableCalls`.
+    """Send a devlink request for one device, and return the responses. Call it through `AbandonableCalls`.
 
     Args:
         command: one of pyroute2's `DEVLINK_CMD_*`.
-        function: the PCI address.
+        function: the PCI address, or the name of a device on another bus.
         attributes: further attributes, by their names in pyroute2's `devlinkcmd`.
         reply: the class that decodes the responses.
         dump: whether to request a list. Kernels before 6.6 return the entries of all devices.
+        bus: the device's bus.
 
     Raises:
         NetlinkError: the kernel returned an error.
@@ -99,7 +101,7 @@ def send(
     def exchange(flags: int) -> list[Message]:
         message = devlink.devlinkcmd()
         message["cmd"], message["version"] = command, 1
-        message["attrs"] = [("DEVLINK_ATTR_BUS_NAME", "pci"), ("DEVLINK_ATTR_DEV_NAME", function), *attributes]
+        message["attrs"] = [("DEVLINK_ATTR_BUS_NAME", bus), ("DEVLINK_ATTR_DEV_NAME", function), *attributes]
         responses = channel.nlm_request(message, channel.prid, NLM_F_REQUEST | flags)
         return [each for each in responses if isinstance(each, reply)]  # without the acknowledgement
 

@@ -1,5 +1,6 @@
 """When the card is read, and what its report contains."""
 
+import errno
 import threading
 from dataclasses import replace
 
@@ -83,6 +84,15 @@ def test_failed_reading_replaces_the_previous_one(bench, error):
     assert (found.flows, found.flows_age) == (None, None)
     assert not any(function.health for function in found.card.functions)
     assert bool(found.unseen) is isinstance(error, MachineError)
+
+
+@pytest.mark.parametrize(("number", "silent"), [(errno.ETIMEDOUT, True), (errno.EOPNOTSUPP, False)])
+def test_function_is_silent_if_its_health_query_times_out(bench, number, silent):
+    def fail():
+        raise MachineError("It failed.", "Wait.", errno=number)
+
+    bench.part.health = fail
+    assert {function.silent for function in bench.read().card.functions} == {silent}
 
 
 def test_hung_reading_blocks_nothing_and_is_not_started_again(bench):

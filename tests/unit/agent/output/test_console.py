@@ -144,6 +144,16 @@ def test_status_shows_each_problem_of_the_card():
     ]
 
 
+@pytest.mark.parametrize("offloaded", [0, 1])
+def test_status_names_a_direction_without_offload(offloaded):
+    text = "\n".join(status_lines(Telemetry(card(outbound=(9, offloaded)), 0, Flows(40, 18), 0)))
+    assert ("No outbound flow of the host is offloaded." in text) == (not offloaded)
+
+
+def test_status_marks_the_members_of_a_bond():
+    assert "  bond member p1: no carrier" in status_lines(Telemetry(card(p1="no carrier"), 0))
+
+
 def test_status_of_an_older_agent_has_no_card():
     found = plan(w.healthy())
     document = status_document(found, w.healthy(), verdict(found), (), telemetry=Telemetry(card(), 0, Flows(4, 0), 0))
