@@ -355,8 +355,10 @@ def report(stage, node, state=State.READY, message="", **changes):
     facts = {
         "config_hash": HostConfig.from_spec(stage.resource()["spec"]["hostConfig"]).config_hash(),
         "boot_id": item["status"]["nodeInfo"]["bootID"],
+        "time": dt.datetime.now(dt.UTC),
+        "version": kwok.SIMULATED_AGENT,
     }
-    node_report = NodeReport(state, message, time=dt.datetime.now(dt.UTC), version="0.1.0", **(facts | changes))
+    node_report = NodeReport(state, message, **(facts | changes))
     stage.lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": node_report.to_annotations()}})
 
 

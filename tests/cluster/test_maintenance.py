@@ -1,5 +1,6 @@
 """A host is drained before its DPU goes down, with real evictions, disruption budgets and `kubectl drain`."""
 
+import contextlib
 import datetime as dt
 import shlex
 import subprocess
@@ -28,15 +29,20 @@ HOSTS = tuple(f"dpu-host-{index}" for index in range(len(DPUS)))
 SHOP = "shop"
 
 
-@pytest.fixture(scope="module")
-def tenant_with_controllers(running_lab):
+@contextlib.contextmanager
+def controllers_in(tenant):
     """Run kwok and the disruption controller in the tenant, so that pods start and terminate and budgets work."""
-    tenant = running_lab.tenant
     tenant.start_controller_manager("disruption-controller")
     kwok.start_kwok(tenant, all_nodes=True)
     yield
-    tenant.stop_program("kwok")
+    kwok.stop_kwok(tenant)
     tenant.stop_program("kube-controller-manager")
+
+
+@pytest.fixture(scope="module")
+def tenant_with_controllers(running_lab):
+    with controllers_in(running_lab.tenant):
+        yield
 
 
 @pytest.fixture

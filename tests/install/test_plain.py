@@ -1,5 +1,7 @@
 """Installation on plain Kubernetes, without any OpenShift types, following docs/install.md."""
 
+import datetime as dt
+
 import pytest
 import yaml
 
@@ -83,7 +85,8 @@ def test_tenant_is_served_without_openshift(site, shell):
 
 def report(node):
     """Return the annotations that a DPU's agent would write."""
-    node_report = NodeReport(State.READY, "The DPU is as configured.", HostConfig().config_hash(), f"boot-{node}")
+    now, config_hash = dt.datetime.now(dt.UTC), HostConfig().config_hash()
+    node_report = NodeReport(State.READY, "It is configured.", config_hash, f"boot-{node}", now, kwok.SIMULATED_AGENT)
     return node_report.to_annotations()
 
 

@@ -11,6 +11,7 @@ import yaml
 
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
+from tools.lab.cluster import kwok
 from tools.lab.lab import DPUS, POOL, Lab
 from tools.lab.stage import Stage, config
 from tools.lab.tenant.credentials import HOSTS
@@ -104,7 +105,7 @@ def report_ready(lab: Lab, stage: Stage, nodes: Iterable[str]) -> None:
     for node in nodes:
         boot = lab.infra.admin.get("v1/Node", node)["status"]["nodeInfo"]["bootID"]
         now = dt.datetime.now(dt.UTC)
-        report = NodeReport(State.READY, "Played.", config_hash=settings.config_hash(), boot_id=boot, time=now)
+        report = NodeReport(State.READY, "Played.", settings.config_hash(), boot, now, kwok.SIMULATED_AGENT)
         lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": report.to_annotations()}})
 
 

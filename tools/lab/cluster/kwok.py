@@ -17,6 +17,9 @@ HOLD = "dpu-lab.invalid/hold"
 FAIL = "dpu-lab.invalid/fail"
 REAL_READY_TIME = "dpu-lab.invalid/punctual"
 NOT_READY = "dpu-lab.invalid/not-ready"
+SIMULATED_AGENT = "simulated"
+"""The agent version of a report that kwok renews once a minute, as an agent would."""
+_LEASE = "coordination.k8s.io/v1/Lease"
 STAGES = Path(__file__).with_name("manifests") / "kwok-stages.yaml"
 OWNER_IS = "object.metadata.?ownerReferences.orValue([]).exists(o, o.name == '{}')"
 
@@ -54,6 +57,13 @@ def start_kwok(cluster: ControlPlane, *, all_nodes: bool = False) -> Process:
         cluster.folder,
         detach=cluster.detach,
     )
+
+
+def stop_kwok(cluster: ControlPlane) -> None:
+    """Stop kwok and release its nodes. Another kwok would ignore their pods while the Leases are held."""
+    cluster.stop_program("kwok")
+    for lease in cluster.admin.list(_LEASE, "kube-node-lease"):
+        cluster.admin.delete(_LEASE, name_of(lease), "kube-node-lease")
 
 
 def pod_log(cluster: ControlPlane) -> Path:

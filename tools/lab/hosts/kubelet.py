@@ -1,5 +1,6 @@
 """Writes what a kubelet and the DaemonSet controller would: the pods of a node, and the status of both."""
 
+import datetime as dt
 from dataclasses import dataclass
 
 from tools.lab import termination
@@ -75,7 +76,10 @@ def report_node(api: Client, node: Object, *, has_pod_network: bool, devices: di
     if not has_pod_network:
         message = "container runtime network not ready: no CNI configuration file"
         ready |= {"status": "False", "reason": "KubeletNotReady", "message": message}
-    status = {"conditions": [ready], "capacity": devices, "allocatable": devices}
+    status: Object = {"capacity": devices, "allocatable": devices}
+    if kwok.is_ready(node) != has_pod_network:
+        # As in kubernetes pkg/kubelet/nodestatus/setters.go, ReadyCondition.
+        status["conditions"] = [ready | {"lastTransitionTime": f"{dt.datetime.now(dt.UTC):%Y-%m-%dT%H:%M:%SZ}"}]
     api.patch("v1/Node", name_of(node), {"status": status}, None, "status")
 
 

@@ -85,6 +85,14 @@ class Tenant:
 
     def _write(self, item: Object) -> str:
         """Create or replace an object. Return its resourceVersion, or '' if the server doesn't know the kind."""
+        while True:
+            try:
+                return self._write_once(item)
+            except ApiError as error:
+                if error.status != 409:  # a controller that a test has started may write the status meanwhile
+                    raise
+
+    def _write_once(self, item: Object) -> str:
         item = copy.deepcopy(item)  # `restore` needs the original again
         try:
             self.admin.resource(kind_of(item))

@@ -4,7 +4,8 @@
 #   cut as in tools/lab/termination.py;
 #   dpu-lab.invalid/punctual on a pod lets it be ready since it is; else it is said to have been for years, so that no
 #   rollout waits for a DaemonSet's minReadySeconds;
-#   dpu-lab.invalid/not-ready on a node makes the node NotReady.
+#   dpu-lab.invalid/not-ready on a node makes the node NotReady;
+#   dpu.openshift.io/agent-version: simulated on a Ready node renews its agent's report once a minute.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata: {name: dpu-lab-node-ready}
@@ -38,6 +39,24 @@ spec:
     statusTemplate: |
       conditions:
       - {type: Ready, status: "False", reason: KubeletNotReady, message: held by the lab, lastHeartbeatTime: {{ Now | Quote }}, lastTransitionTime: {{ Now | Quote }}}
+---
+apiVersion: kwok.x-k8s.io/v1alpha1
+kind: Stage
+metadata: {name: dpu-lab-agent-heartbeat}
+spec:
+  resourceRef: {apiGroup: v1, kind: Node}
+  selector:
+    matchExpressions:
+      - {key: '.metadata.annotations["dpu.openshift.io/agent-version"]', operator: In, values: [simulated]}
+      - {key: '.metadata.annotations["dpu-lab.invalid/not-ready"]', operator: DoesNotExist}
+      - {key: '.status.conditions.[] | select( .type == "Ready" ) | .status', operator: In, values: ["True"]}
+  delay: {durationMilliseconds: 60000}
+  next:
+    patches:
+      - root: metadata
+        type: merge
+        template: |
+          annotations: {dpu.openshift.io/agent-time: {{ Now | Quote }}}
 ---
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
