@@ -149,6 +149,8 @@ class OvnNetwork:
     """The network's own name. A network that spans several namespaces has an attachment definition in each."""
     has_resource: bool = False
     """Whether the definition names the resource of its pods' virtual functions."""
+    has_uplink: bool = False
+    """Whether the network leaves the cluster through an Uplink, and not through the gateway bridge."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -173,6 +175,8 @@ class TenantCluster:
     """Tenant node → all of its pods, for those whose DPU has rebooted. None if reading them is forbidden."""
     starting_pods: tuple[Obj, ...] = ()
     """Pods that are scheduled but still Pending. The list can be a few minutes old."""
+    host_ovnkube_pods: tuple[Obj, ...] | None = None
+    """The pods of ovnkube-node-dpu-host, or None if they were not read. That is needed only if some are not ready."""
     drain_permissions: DrainPermissions = DrainPermissions()
     maintenances: tuple[Obj, ...] | None = None
     """Every NodeMaintenance, or None if the tenant does not have the type or reading it is forbidden."""

@@ -31,6 +31,7 @@ def attachment(obj: Obj) -> Obj:
         "primary": text_at(plugin, "role") == "primary",
         "network": text_at(config, "name"),
         "has_resource": bool(text_at(obj, "metadata", "annotations", RESOURCE_ANNOTATION)),
+        "has_uplink": bool(text_at(plugin, "uplink")),
     }
     return {
         "metadata": {key: text_at(obj, "metadata", key) for key in ("name", "namespace", "resourceVersion")},

@@ -60,7 +60,7 @@ def evaluate(facts: Facts, minor: Minor | None) -> Features:
     """Return the tenant's features with their verdicts in a release, or none if the release is unknown."""
     used, unchecked = [], []
     for feature in FEATURES:
-        if minor is None or (support := feature.at(minor)) is None:
+        if minor is None or feature.detect is None or (support := feature.at(minor)) is None:
             continue
         evidence = feature.detect(facts)
         if evidence is None:

@@ -37,12 +37,15 @@ class Support:
 
 @dataclass(frozen=True, slots=True)
 class Feature:
-    """One feature. `name` is its line in `check`, and `support` is ordered by release."""
+    """One feature. `name` is its line in `check`, and `support` is ordered by release.
+
+    `detect` is None for a feature that is only documented.
+    """
 
     name: str
     title: str
     detected_by: str
-    detect: Callable[[usage.Facts], str | None]
+    detect: Callable[[usage.Facts], str | None] | None
     support: tuple[Support, ...]
 
     def at(self, minor: Minor) -> Support | None:
@@ -88,6 +91,13 @@ FEATURES = (
             f"{RESOURCE_ANNOTATION}=openshift.io/podvf.",
             "OVNK cni/cniserver.go"),
     )),
+    Feature("UDN uplink", "Network with an Uplink",
+        "its NetworkAttachmentDefinition names an `uplink`", usage.networks_with_uplink, (
+        Support(PRIMARY_NETWORKS_SINCE, Verdict.LIMITED,
+            "It needs another bridge on each DPU, and the agent maintains only one. Create that bridge with the "
+            "host's representor yourself, at each boot of the DPU.",
+            "OVNK docs/features/user-defined-networks/uplinks.md"),
+    )),
     Feature("secondary", "Secondary layer 2 or layer 3 network",
         "a NetworkAttachmentDefinition with that topology and no primary role", usage.secondary_networks, (
         Support((4, 20), Verdict.LIMITED,
@@ -124,6 +134,13 @@ FEATURES = (
     Feature("gateway", "Local gateway mode", "`gatewayConfig.routingViaHost`", usage.local_gateway, (
         Support((4, 20), Verdict.NOT_OFFLOADED,
             "Traffic that enters or leaves the cluster crosses the host's kernel.", "OVNK node/gateway_localnet.go"),
+    )),
+    Feature("traffic policy", "Service with `internalTrafficPolicy: Local`",
+        "not detected, because the operator's account may not list Services", None, (
+        Support((4, 20), Verdict.LIMITED,
+            "A host gets no routing rule for it, so the policy does not apply to clients on its host network. Run "
+            "clients that depend on it on other workers.",
+            "OVNK node/managementport/port_linux.go"),
     )),
     Feature("multicast", "Multicast",
         "a namespace with the annotation `k8s.ovn.org/multicast-enabled`", usage.multicast, (

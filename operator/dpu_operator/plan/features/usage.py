@@ -88,6 +88,11 @@ def primary_networks_without_resource(facts: Facts) -> str | None:
     )
 
 
+def networks_with_uplink(facts: Facts) -> str | None:
+    networks = facts.tenant.networks
+    return None if networks is None else _names(each.name for each in networks if each.has_uplink)
+
+
 def secondary_networks(facts: Facts) -> str | None:
     return _networks(facts.tenant.networks, "layer2", "layer3", primary=False)
 

@@ -22,7 +22,8 @@ from dpu_operator.plan.tenant.topology import detect
 _DPU_HOST_ANNOTATIONS = (MGMT_PORT, DPU_HOST_ADDR)
 """Written by ovnkube on a host with a DPU. Without them the DPU's ovnkube exits before it writes to the Node."""
 _FOLLOWS_CHASSIS_ID = (4, 23)
-"""The first release whose ordinary nodes follow a changed chassis ID (ovn-kubernetes d447e8539)."""
+"""From this release on, ordinary nodes are sure to follow a changed chassis ID (ovn-kubernetes d447e8539). Updates of
+earlier ones may have that commit too."""
 
 
 def is_complete(host: HostState) -> bool:
@@ -74,7 +75,7 @@ def _stale_chassis_advice(host: HostState, chassis_id: str) -> str:
     if (detect(host.side.tenant).minor or _FOLLOWS_CHASSIS_ID) >= _FOLLOWS_CHASSIS_ID:
         return ""
     return (
-        f"Before release 4.23, other nodes keep the old chassis and may not reach the pods of {host.name}. Run "
+        f"Only if other nodes do not reach the pods of {host.name}, as with an ovnkube from before July 2026, run "
         f"`ovn-sbctl --if-exists chassis-del {quoted(chassis_id)}` in the container sbdb of each {FULL_OVNKUBE} "
         "pod in the tenant. If a node still does not reach them, delete its pod."
     )

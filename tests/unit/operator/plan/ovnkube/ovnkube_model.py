@@ -1,6 +1,7 @@
 """A model of what five builds of ovnkube accept in DPU mode and what makes them exit, based on running them.
 
-2022-12 uses central OVN; v1.1.0, v1.2.0 and v1.3.0 are those of OCP 4.20, 4.21 and 4.22; master is from August 2026.
+2022-12 uses central OVN; OCP 4.20, 4.21 and 4.22 began with v1.1.0, v1.2.0 and v1.3.0; master is from August 2026.
+openshift/ovn-kubernetes has since merged its main branch into 4.22 (pull requests 3232, 3394) and 4.21 (3374, 3393).
 """
 
 import ipaddress
@@ -20,8 +21,8 @@ BUILDS_BY_RELEASE = {
     "4.13": ("2022-12",),
     "4.14": ("v1.1.0",),
     "4.20": ("v1.1.0",),
-    "4.21": ("v1.2.0",),
-    "4.22": ("v1.3.0",),
+    "4.21": ("v1.2.0", "v1.3.0", "master"),
+    "4.22": ("v1.3.0", "master"),
     "4.23": ("v1.3.0", "master"),
     "5.0": ("v1.3.0", "master"),
     "5.2": ("v1.3.0", "master"),
