@@ -25,6 +25,7 @@ from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.rollout import is_held, is_rolling, is_status_current, max_unavailable_pods
 from dpu_operator.plan.pods.serving import Notes
 from dpu_operator.plan.pods.waiting import Wait, current_pods
+from dpu_operator.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,7 +178,8 @@ class _Snapshot:
             seen.between |= not late
         elif name not in self.current:
             return
-        elif wait is not None and wait.before and wait.late:
+        elif wait is not None and wait.before and (wait.late or wait.reason is Reason.WAITING_FOR_MAPPING):
+            # A DPU without a host, as before its hand-over, would not become ready however long the rollout waits.
             seen.away += not wait.stale
         elif wait is not None and wait.stops:
             seen.unproven = True

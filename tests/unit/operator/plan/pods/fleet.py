@@ -9,8 +9,10 @@ import datetime as dt
 import random
 
 from dpu_operator.model.clusters import TenantKey, Visibility
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.plan.objects import content_hash
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
+from dpu_shared import node_report
 from tests.unit.operator.worlds import NOW, OPERAND, POOL, healthy
 
 TICK = 5
@@ -36,6 +38,7 @@ class Dpu:
     renewed: int = 0
     died: int | None = None
     host_dead: bool = False
+    own_network: bool = False
     breaks: str = ""
 
     @property
@@ -47,6 +50,7 @@ class Dpu:
         since = self.made + STARTS
         fails = (
             self.breaks in ("pod", "crash")
+            or self.own_network
             or (self.host_dead and self.made > 0)
             or (self.breaks == "flaps" and now >= since + 30)
         )
@@ -63,7 +67,7 @@ class Fleet:
 
     def __init__(self, size=5, at_once=1, *, seed=0, counts_old=True):
         self.world = healthy()
-        self.now = 0
+        self.now = self._reported = 0
         self.counts_old = counts_old
         self._random = random.Random(seed)
         self._breaks = {}
@@ -213,7 +217,9 @@ class Fleet:
         nodes = []
         for node in self.world.tenant.nodes:
             dpu = hosts.get(node["metadata"]["name"])
-            ready = dpu is None or self._host_is_ready(dpu)
+            ready = dpu is None or dpu.own_network or self._host_is_ready(dpu)
+            if dpu is not None and dpu.own_network:
+                node["metadata"]["labels"].pop(DPU_HOST_LABEL, None)
             nodes.append(
                 {**node, "status": {**node["status"], "conditions": [{"type": "Ready", "status": str(ready)}]}}
             )
@@ -226,8 +232,12 @@ class Fleet:
             "pods": tuple(self._pod(dpu) for dpu in self.dpus),
             "pods_visibility": Visibility.PRESENT,
         }
+        is_due = self.now >= self._reported + 60
+        self._reported = self.now if is_due else self._reported
         for ref in self.world.nodes():
             dpu = next((each for each in self.dpus if each.name == ref.name), None)
+            if is_due and dpu is not None and dpu.died is None:
+                self.world.server.patch_now(ref, {"metadata": {"annotations": {node_report.TIME: _time(self.now)}}})
             if dpu is not None and dpu.died is not None and len(self.world.live(ref)["status"]["conditions"][0]) > 2:
                 self.world.edit(ref, lambda o: o["status"].update(conditions=[{"type": "Ready", "status": "Unknown"}]))
 
@@ -260,6 +270,7 @@ class Fleet:
                 "conditions": [
                     {"type": "Ready", "status": str(since is not None), "lastTransitionTime": _time(turned)},
                 ],
+                "initContainerStatuses": [{"name": "wait-for-mapping", "state": {"running": {}}}] * dpu.own_network,
                 "containerStatuses": [{**container, "state": {"running": {}}, **ended}],
             },
         }

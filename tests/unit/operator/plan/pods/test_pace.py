@@ -118,6 +118,16 @@ def test_already_dead_dpus_neither_block_nor_mask_faults(allowed, breaks, follow
     assert len({*fleet.changed} - {"dpu-1"}) == follow
 
 
+@pytest.mark.parametrize(("breaks", "updated"), [("", 3), ("host", 2)])
+def test_dpu_that_waits_for_its_hand_over_neither_delays_nor_proves_a_rollout(breaks, updated):
+    fleet = Fleet(3)
+    fleet.dpus[1].own_network = True
+    fleet.run(5)
+    fleet.release(1, breaks)
+    fleet.run(300)
+    assert len(fleet.on(1)) == updated
+
+
 def test_dpu_that_dies_after_serving_does_not_block():
     fleet = Fleet(4)
     fleet.release(1)
