@@ -17,6 +17,7 @@ from dpu_operator.commands.hosts import observer, progress
 from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.output import Output
 from dpu_operator.commands.hosts.plan.checks.placement import Placement
+from dpu_operator.commands.hosts.plan.workloads import list_names
 from dpu_operator.commands.hosts.rollout import Rollout
 from dpu_operator.commands.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
 from dpu_operator.kube.concurrency import map_concurrently
@@ -108,7 +109,10 @@ def _run(connect: _Connect, rollout: Rollout, output: Output) -> Failure | None:
             asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
         async with connect() as clusters:
             display.update()
-            await rollout.run(clusters, display.update)
+            try:
+                await rollout.run(clusters, display.update)
+            finally:
+                display.update()  # a host may have failed in the round that was interrupted
 
     try:
         with contextlib.closing(display):
@@ -132,8 +136,9 @@ def _report_failure(connect: _Connect, rollout: Rollout, output: Output, failure
         fresh = True
     cause = list(failure.lines)
     if output.several:
-        cause = [f"{each.name}: {line}" for each in failed for line in each.lines]
-        cause += [*(() if failure is rollout.first_failure else failure.lines), f"{progress.totals(rollout)}."]
+        cause = [] if failure is rollout.first_failure else cause
+        cause += [f"Failed: {list_names([each.name for each in failed])}."] if failed else []
+        cause.append(f"{progress.totals(rollout)}.")
         unfinished = [each for each in unfinished if each.is_under_way]
     output.stopped(cause, unfinished, fresh=fresh)
 

@@ -19,7 +19,7 @@ class PlainLines:
     Args:
         rollout: what to show.
         show: prints lines.
-        several: start each line with the host's name, and report failures when they happen.
+        several: start each line with the host's name, and report failures on standard error when they happen.
 
     """
 
@@ -43,9 +43,11 @@ class PlainLines:
         """Leave the output ready for the final messages."""
 
     def _print(self, transition: Transition, new: Sequence[str]) -> None:
-        if self._several:
-            label = "Failed: " if transition.failure else ""
-            self._show(*(f"{transition.name}: {label}{line}" for line in new))
+        if self._several and transition.failure:
+            self.close()
+            console.warn(*(f"{transition.name}: {line}" for line in transition.lines))
+        elif self._several:
+            self._show(*(f"{transition.name}: {line}" for line in new))
         elif not transition.failure:
             self._show(*new)
 

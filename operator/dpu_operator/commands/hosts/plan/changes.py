@@ -14,7 +14,7 @@ from dpu_operator.plan.delivery.pool_state import role_label
 from dpu_operator.plan.diff import differences
 
 _SHOWN = 60
-"""Maximum length of a value in a description."""
+"""Longer values are left out of a description, because their beginnings would look alike."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,12 +43,10 @@ def changes(objects: Iterable[Obj], live: Mapping[Ref, Obj]) -> tuple[Change, ..
 
 
 def _describe_field(path: str, have: Any, want: Any) -> str:
-    return f"{path} is {_short(want)}" + ("" if have is None else f", was {_short(have)}")
-
-
-def _short(value: Any) -> str:
-    text = json.dumps(value)
-    return text if len(text) <= _SHOWN else f"{text[: _SHOWN - 1]}…"
+    new, old = json.dumps(want), json.dumps(have)
+    if max(len(new), len(old)) > _SHOWN:
+        return f"{path} is {'added' if have is None else 'replaced'}"
+    return f"{path} is {new}" + ("" if have is None else f", was {old}")
 
 
 def rebooting(found: Iterable[Change], nodes: Iterable[Obj]) -> tuple[str, ...]:

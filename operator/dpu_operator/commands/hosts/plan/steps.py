@@ -26,6 +26,7 @@ from dpu_operator.plan.maintenance.cases import EMPTIED_FOR
 from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, PROGRESS, Progress
 from dpu_operator.plan.pods import crashes, symptoms
 from dpu_operator.plan.tenant.topology import detect
+from dpu_operator.reasons import Course
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,8 +169,10 @@ def pod_status(pod: Obj) -> str:
     for container in unready:
         name, waiting = text_at(container, "name"), map_at(container, "state", "waiting")
         if exited := crashes.last_crash(pod, container):
-            output = symptoms.read(text_at(exited, "message")).words
-            return f"Container {name} exited with code {exited['exitCode']}{quoted(output)}."
+            output = symptoms.read(text_at(exited, "message"))
+            if output.symptom and output.symptom.reason.course is Course.SLOW:
+                return f"Container {name} restarts until its peer is ready, as expected{quoted(output.words)}."
+            return f"Container {name} exited with code {exited['exitCode']}{quoted(output.words)}."
         if text_at(waiting, "message"):
             return f"Container {name} is in {text_at(waiting, 'reason')}{quoted(text_at(waiting, 'message'))}."
     if running := next((each for each in init if map_at(each, "state", "running")), None):

@@ -303,3 +303,10 @@ def test_port_in_the_dpus_bridge_is_divided(clusters, uplink, address_on, expect
     found = clusters.plan()
     assert {host: each.name for host, each in found.ports}.get(HOSTS[0]) == expected
     assert bool(found.obstacles) == (expected is None)
+
+
+def test_change_shows_only_short_values():
+    live = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "b"}, "data": {}}
+    live["data"] = {"short": "1", "long": "x" * 100}
+    (change,) = changes([live | {"data": {"short": "2", "long": "y", "new": "x" * 100}}], {ref_of(live): live})
+    assert sorted(change.fields) == ["data.long is replaced", "data.new is added", 'data.short is "2", was "1"']

@@ -140,7 +140,8 @@ def test_failed_check_stops_the_rest_and_lets_others_finish(world, command):
     assert world.states() == [OVER, OVER, None, None]
     assert "no further host starts" in outcome.out.partition("provides the network of dpu-host-1")[0]
     assert outcome.err.startswith("dpu-host-2: No controller would recreate pod shop/alone.")
-    assert "2 of 4 hosts done, 1 failed, 1 not started." in outcome.err
+    assert (outcome.out + outcome.err).count("No controller would recreate") == 1
+    assert "Failed: dpu-host-2.\n2 of 4 hosts done, 1 failed, 1 not started." in outcome.err
 
 
 def test_rejected_write_stops_the_rest(world, command):

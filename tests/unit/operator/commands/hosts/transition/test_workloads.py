@@ -295,7 +295,7 @@ def test_replacement_may_wait_for_another_host_under_way(world, command, monkeyp
     world.set_pool("dpu-host", maxUnavailable=2)
     leave_pending(world)
     world.break_dpu_pod("no uplink", number=2)
-    assert "Failed" not in command("--hand-over", *HOSTS[1:], HOST, "--max-unavailable=2", code=130).out
+    assert "Failed" not in command("--hand-over", *HOSTS[1:], HOST, "--max-unavailable=2", code=130).err
     assert world.states() == ["HandedOver", "HandedOver", "HandingOver"]
 
 
