@@ -323,8 +323,11 @@ class Reason(Explained):
         "see [MachineConfigApplied](#machineconfigapplied), then `systemctl status dpu-agent.service "
         "dpu-agent-image.service` on the DPU ([without OpenShift](install.md#without-openshift), its pod)")
     STALE_REPORT = ("StaleReport", Course.TRANSIENT,
-        "the last report is about another configuration or boot",
+        "the last report is about another configuration or boot, or the DPU has been down since",
         "wait for the next; if none comes, check that `dpu-agent.service` runs")
+    AGENT_SILENT = ("AgentSilent", Course.PERSISTENT,
+        "an agent has not reported for five minutes, or its DPU's clock is wrong by that much",
+        "on the DPU, run `systemctl status dpu-agent.service` and `chronyc tracking`")
     PROGRESSING = ("Progressing", Course.TRANSIENT, "an agent is making changes", "wait")
     BLOCKED = ("Blocked", Course.PERSISTENT,
         "a step would be more disruptive than `spec.hostConfig.maxDisruption` allows",
@@ -424,6 +427,9 @@ class Reason(Explained):
         "fix the cause that `dpu-operator verify` shows and repeat the hand-over, or take the host back")
     HOST_NOT_READY = ("HostNotReady", Course.SLOW,
         "a host is not Ready in the tenant", "check its DPU with `dpu-operator explain`, then the host's kubelet")
+    HOST_OVNKUBE_NOT_READY = ("HostOvnKubeNotReady", Course.SLOW,
+        "a host's own pod of `ovnkube-node-dpu-host` is not ready, so no new pod there gets a network",
+        "see that pod and its log in the tenant")
     LEASE_ENDED = ("LeaseEnded", Course.PERSISTENT,
         "the DPU does not renew its Lease in the tenant, so its host accepts no pods",
         "see the log of `ovnkube` on the DPU")
@@ -437,6 +443,10 @@ class Reason(Explained):
         "change",
         "see [OvnKubeReady](#ovnkubeready)")
     NO_POD = ("NoPod", Course.SLOW, "the DPU has no `ovnkube-node` pod", "see [OvnKubeReady](#ovnkubeready)")
+    EVIDENCE_MISSING = ("EvidenceMissing", Course.PERSISTENT,
+        "no fault is known, but [a fact that proves health](api.md#health-of-dpus-and-hosts) is missing or could not "
+        "be read",
+        "check the object that the message names, and the permissions to read it")
     NO_OPERATOR = ("NoOperator", Course.PERSISTENT,
         "no operator is running in infra, so changes are not applied",
         "[install one](install.md), or check why its pod does not run")

@@ -30,6 +30,14 @@ def warn(*lines: str) -> None:
     show(*lines, file=sys.stderr)
 
 
+def progress(line: str) -> None:
+    """Replace the line of progress on standard error, if that is a terminal. An empty line removes it."""
+    if sys.stderr.isatty() and os.environ.get("TERM") != "dumb":
+        width = os.get_terminal_size(sys.stderr.fileno()).columns or 80
+        sys.stderr.write(f"\r\033[K{printable(line)[: width - 1]}")
+        sys.stderr.flush()
+
+
 def erase(count: int) -> None:
     """Erase the last lines of standard output, which must be a terminal, so that they can be drawn again."""
     if count:

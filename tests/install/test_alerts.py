@@ -20,7 +20,13 @@ from tests.unit.operator.plan.conditions.test_transitions import (
     without_machines,
 )
 from tests.unit.operator.plan.features.test_holds import with_network
-from tests.unit.operator.plan.health.faults import host_not_ready, patch_dpu, patch_host
+from tests.unit.operator.plan.health.faults import (
+    agent_silent,
+    host_not_ready,
+    host_ovnkube_crashes,
+    patch_dpu,
+    patch_host,
+)
 from tests.unit.operator.plan.maintenance.test_reboots import pod, rebooted
 from tests.unit.operator.plan.partial.simulation import CORDON, at
 from tests.unit.operator.plan.worlds import with_object
@@ -42,7 +48,7 @@ def rules(tmp_path):
     return path
 
 
-def series(world, *, agents_live):
+def series(world, *, firmware_fails):
     """Yield promtool input series for HOURS hours of this state, starting at time 0."""
     nodes = {ref.name: world.live(ref) for ref in world.nodes()}
     text = Metrics(lambda: {NAME: Record(world.plan())}, lambda: NOW, nodes.get).text().decode()
@@ -50,7 +56,7 @@ def series(world, *, agents_live):
         for sample in family.samples:
             labels = ",".join(f'{key}="{value}"' for key, value in {**sample.labels, "namespace": SPACE}.items())
             value = sample.value - NOW.timestamp() if "timestamp" in sample.name else sample.value
-            step = 60 if agents_live and sample.name == "dpu_operator_agent_oldest_report_timestamp_seconds" else 0
+            step = int(firmware_fails and sample.name == "dpu_operator_dpu_firmware_errors_total" and value > 0)
             yield {"series": f"{sample.name}{{{labels}}}", "values": f"{value}+{step}x{HOURS * 60}"}
 
 
@@ -58,6 +64,7 @@ def alerted(name, dpu):
     """Return an expected firing alert, with its annotation templates expanded."""
     labels = {} if name == "DPUOperatorDown" else {"namespace": SPACE, "resource": NAME}
     labels |= {"host" if name == "DPUHostWithoutDPU" else "dpu": dpu} if dpu else {}
+    labels |= {"port": "p1"} if name == "DPUUplinkMemberDown" else {}
     literals = {
         key: re.sub(r"\{\{ \$labels\.(\w+) \}\}", lambda found: labels[found[1]], text)
         for key, text in ALERTS[name]["annotations"].items()
@@ -98,6 +105,16 @@ def registered_again(world):
     patch_host(world, {"metadata": metadata})
 
 
+def without_agent(world):
+    first_node(world, **{"dpu.openshift.io/agent-state": ""})
+    patch_dpu(world, at("metadata creationTimestamp", "2026-05-19T00:00:00Z"))
+
+
+def silent_during_update(world):
+    agent_silent(world)
+    patch_dpu(world, at("metadata annotations", {MCO + "currentConfig": "rendered-old"}), "dpu-1")
+
+
 def first_card(**state):
     return lambda world: first_node(world, **{CARD: card(**state).to_json()})
 
@@ -127,8 +144,10 @@ CASES = {
         lambda w: first_node(w, **{"dpu.openshift.io/tenant-node": ""}),
         {"DPUNotMapped": ("dpu-0",), "DPUHostWithoutDPU": ("dpu-host-0",)},
     ),
-    "a DPU has no agent": (lambda w: first_node(w, **{"dpu.openshift.io/agent-state": ""}), {"DPUAgentSilent": ("",)}),
-    "an agent falls silent": (lambda _: None, {"DPUAgentSilent": ("",)}),
+    "a DPU has no agent": (without_agent, {"DPUAgentSilent": ("dpu-0",)}),
+    "an agent falls silent": (agent_silent, {"DPUAgentSilent": ("dpu-0",)}),
+    "an agent falls silent while the pool is updated": (silent_during_update, {"DPUAgentSilent": ("dpu-0",)}),
+    "a host's ovnkube crashes": (host_ovnkube_crashes, {"DPUNotReady": ("dpu-0",)}),
     "hosts need a drain that is not permitted": (may_not_drain, {"DPUHostDrainStuck": ("",)}),
     "a DPU rebooted while its host had pods": (
         lambda w: rebooted(w, {"dpu-host-0": (pod("web"),), "dpu-host-1": (), "dpu-host-2": ()}),
@@ -137,7 +156,15 @@ CASES = {
     "there is no image of the release": (lambda w: set_release(w, "4.20.9"), {"DPUVersionSkew": ("",)}),
     "an uplink is down": (first_card(link="no carrier", flows=(0, 0)), {"DPUUplinkDown": ("dpu-0",)}),
     "a health reporter is in error": (first_card(fatal=True), {"DPUCardUnhealthy": ("dpu-0",)}),
-    "no flow is offloaded": (first_card(flows=(40, 0)), {"DPUTrafficNotOffloaded": ("dpu-0",)}),
+    "a recovery hangs": (first_card(silent=True), {"DPUCardUnhealthy": ("dpu-0",)}),
+    "the firmware keeps failing": (first_card(fw_errors=1), {"DPUCardUnhealthy": ("dpu-0",)}),
+    "the firmware failed long ago": (first_card(fw_errors=1), {}),
+    "a bond has lost a member": (first_card(p1="no carrier"), {"DPUUplinkMemberDown": ("dpu-0",)}),
+    "a bond has lost both members": (first_card(link="no carrier", p1="no carrier"), {"DPUUplinkDown": ("dpu-0",)}),
+    "a bond is whole, and both directions are offloaded": (first_card(p1="up", outbound=(9, 1)), {}),
+    "one direction is not offloaded": (first_card(outbound=(9, 0)), {"DPUTrafficNotOffloaded": ("dpu-0",)}),
+    "one direction is idle": (first_card(outbound=(0, 0)), {}),
+    "an older agent counts no offloaded flow": (first_card(flows=(40, 0)), {"DPUTrafficNotOffloaded": ("dpu-0",)}),
     "only the DPU's own flows are left": (host_down_and_nothing_offloaded, {"DPUNotReady": ("dpu-0",)}),
     "offload is disabled, and a firmware update waits": (first_card(flows=None, stored=UPDATE), {}),
 }
@@ -149,10 +176,9 @@ def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
     world = healthy()
     every_node(world, **{CARD: card().to_json()})
     scenario(world)
-    every_node(world, **{"dpu.openshift.io/agent-time": NOW.isoformat()})
     if expected and world.condition("Degraded").status == "True":
         expected = {**expected, "DPUTenantDegraded": ("",)}
-    scraped = series(world, agents_live=case != "an agent falls silent")
+    scraped = series(world, firmware_fails=case == "the firmware keeps failing")
     evaluations = [
         {"eval_time": f"{minute}m", "alertname": name, "exp_alerts": [alerted(name, dpu) for dpu in dpus]}
         for name in ALERTS

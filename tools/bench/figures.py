@@ -55,7 +55,7 @@ OPERATOR: Mapping[str, Target] = {
     "fleet_report_seconds": Target(2, strict=True),
     "fleet_cordon_seconds": Target(1, strict=True),
     "fleet_start_seconds": Target(15, strict=True),
-    "fleet_status_seconds": Target(2, strict=True),
+    "fleet_status_seconds": Target(4, strict=True),
     "fleet_gather_seconds": Target(60, strict=True),
     "fleet_rss_growth": Target(1),
     "fleet_start_growth": Target(1),

@@ -144,10 +144,18 @@ WRONG = Row(
 )
 
 FLOWS, OFFLOADED = (current(metric, "resource", "dpu") for metric in ("dpu_flows", "dpu_flows_offloaded"))
+HOST_FLOWS, HOST_OFFLOADED = (
+    current(metric, "resource", "dpu", "direction") for metric in ("dpu_host_flows", "dpu_host_flows_offloaded")
+)
 CARD_PROBLEMS = {
     "Uplink down": f"{current('dpu_uplink_up', 'resource', 'dpu')} == 0",
+    "Bond member down": f"min by (resource, dpu) ({current('dpu_uplink_member_up', 'resource', 'dpu', 'port')}) == 0",
     "Health reporter in error": current("dpu_health_reporter_error", "resource", "dpu"),
+    "Function does not respond": current("dpu_function_silent", "resource", "dpu"),
     "No flow offloaded": f"{FLOWS} > 0 and {OFFLOADED} == 0",
+    "One direction not offloaded": (
+        f"count by (resource, dpu) ({HOST_FLOWS} > 0 and {HOST_OFFLOADED} == 0) and {OFFLOADED} > 0"
+    ),
 }
 ANY_CARD_PROBLEM = " or ".join(
     f'label_replace({query}, "problem", "{problem}", "", "")' for problem, query in CARD_PROBLEMS.items()

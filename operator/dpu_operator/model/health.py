@@ -34,6 +34,7 @@ class Subject(enum.StrEnum):
     KUBECONFIG = "kubeconfig"
     OVNKUBE = "ovnkube"
     LEASE = "lease"
+    HOST_OVNKUBE = "host-ovnkube"
     HOST = "host"
     DRAIN = "drain"
     PODS = "pods"
@@ -79,6 +80,12 @@ class Health(NamedTuple):
     @property
     def needs_administrator(self) -> bool:
         return self.state is State.UNHEALTHY
+
+    @property
+    def awaits_hand_over(self) -> bool:
+        """Whether the host has its own network, before its hand-over or after a take-back, and nothing is wrong."""
+        host = self.fact(Subject.HOST)
+        return self.state is State.WAITING and host is not None and host.reason == Reason.WAITING_FOR_HAND_OVER
 
     @property
     def warning(self) -> str:

@@ -205,6 +205,8 @@ class TenantPlan:
     """The tenant objects that this topology needs."""
     wants_card_macs: bool = False
     """Whether a DPU's agent reports MAC addresses by which its host could be found in the tenant."""
+    wants_host_ovnkube_pods: bool = False
+    """Whether the tenant's DaemonSet for hosts counts a pod that is not ready, and does not say which."""
     node_notes: tuple[NodeNote, ...] = ()
     """The Events that currently apply. `report.node_events` skips those that it has already posted."""
     wanted_leases: tuple[str, ...] = ()

@@ -103,7 +103,7 @@ def infra_cluster(
 
 def tenant_cluster(source: Source, *, namespace: str, credential: Credential, link: TenantLink) -> TenantCluster:
     """Build a snapshot of a tenant from the listed objects in `source`. Its OVN-Kubernetes runs in `namespace`."""
-    nodes = source[Ref(NODE, None, "")]
+    nodes, pods = source[Ref(NODE, None, "")], source[Ref(POD, namespace, scope.HOST_OVNKUBE_SELECTOR)]
     return TenantCluster(
         credential=credential,
         link=link,
@@ -111,6 +111,7 @@ def tenant_cluster(source: Source, *, namespace: str, credential: Credential, li
         nodes=nodes.objects,
         nodes_visibility=nodes.visibility,
         card_macs=card_macs(source[Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")].objects),
+        host_ovnkube_pods=pods.objects if pods.visibility is Visibility.PRESENT else None,
     )
 
 

@@ -16,17 +16,18 @@ from dpu_operator.kinds import (
     Obj,
 )
 from dpu_operator.model.clusters import TenantKey
-from dpu_operator.model.fields import dig, list_at, map_at, text_at
+from dpu_operator.model.fields import dig, list_at, map_at, parse_time, text_at
 from dpu_operator.model.objects import OWNER_ANNOTATION
 from dpu_operator.plan.delivery.pool_state import CURRENT_CONFIG
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION
-from dpu_operator.plan.maintenance.reboots import BY_DPU, SANDBOX, is_device
+from dpu_operator.plan.maintenance.reboots import BY_DPU, HOST_OVNKUBE, SANDBOX, is_device
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE, EXCLUDED
 from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, PROGRESS
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION, GATEWAY_ANNOTATION
 from dpu_operator.plan.pods import symptoms
+from dpu_operator.plan.reports import REPORT_MAX_AGE
 from dpu_shared import node_report
 
 INFRA_OVN_NAMESPACE = "openshift-ovn-kubernetes"
@@ -102,6 +103,22 @@ def host_pod(pod: Obj) -> Obj:
     }
 
 
+HOST_OVNKUBE_SELECTOR = f"app={HOST_OVNKUBE}"
+
+
+def host_ovnkube_pod(pod: Obj) -> Obj:
+    """Reduce the tenant's ovnkube pod on a host to its readiness, and to the containers that are not ready."""
+    meta, containers = pod["metadata"], list_at(pod, "status", "containerStatuses")
+    return {
+        "metadata": {k: meta[k] for k in ("name", "namespace", "creationTimestamp", "resourceVersion") if k in meta},
+        "spec": {"nodeName": text_at(pod, "spec", "nodeName")},
+        "status": {
+            "conditions": [each for each in list_at(pod, "status", "conditions") if text_at(each, "type") == "Ready"],
+            "containerStatuses": [_container(each) for each in containers if dig(each, "ready") is False],
+        },
+    }
+
+
 _DELETION = ("deletionTimestamp", "deletionGracePeriodSeconds")
 _POD_CONDITIONS = (SANDBOX, "PodScheduled")
 
@@ -134,10 +151,14 @@ def same_node(before: Obj, after: Obj) -> bool:
     """Return whether two versions of an infra Node differ at most in the heartbeat's time and the card's telemetry.
 
     The time does count while the operator has signalled a drain to the agent: a newer report acknowledges the signal.
+    So does a gap between two heartbeats, after which a silent agent is back.
     """
     if before == after:
         return True
     if drain_signal(after):
+        return False
+    first, then = (parse_time(text_at(node, "metadata", "annotations", node_report.TIME)) for node in (before, after))
+    if first and then and abs(then - first) >= REPORT_MAX_AGE:
         return False
     return _without_readings(before) == _without_readings(after)
 

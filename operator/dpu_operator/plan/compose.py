@@ -26,7 +26,7 @@ from dpu_operator.plan.delivery import by_kind, machineconfig, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, conflict_problem
 from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
 from dpu_operator.plan.health import drains as drain_facts
-from dpu_operator.plan.health import findings
+from dpu_operator.plan.health import findings, host_ovnkube
 from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.layout import Layout, build_layout, operand
 from dpu_operator.plan.maintenance import cases, gate, reboots
@@ -35,6 +35,7 @@ from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_one, copy_ref, required
 from dpu_operator.plan.pods import pace, waiting
+from dpu_operator.plan.reports import REPORT_CHECK_AGE
 from dpu_operator.plan.tenant import token_renewal
 from dpu_operator.plan.tenant.cluster_identity import tenant_id, verified
 from dpu_operator.plan.tenant.topology import Detection, Topology
@@ -42,8 +43,6 @@ from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
 from dpu_shared.steps import Disruption
 
-REPORT_MAX_AGE = dt.timedelta(minutes=4)
-"""Agents report every minute, and an alert fires after five minutes. The metric must be refreshed before that."""
 RECHECK_INTERVAL = dt.timedelta(minutes=1)
 
 
@@ -115,6 +114,7 @@ def with_layout(
         wanted_leases=_wanted_leases(infra, detection, mapped),
         has_hosts=layout.has_hosts,
         wants_card_macs=layout.wants_card_macs,
+        wants_host_ovnkube_pods=host_ovnkube.needs_pods(tenant),
         node_notes=tuple(dict.fromkeys((*layout.node_notes, *drain_notes, *warnings(members, evaluation.records)))),
         host_work=drains.host_work(infra, tenant, maintenance, rebooted),
         copies={key: ref for key, ref in copies.items() if ref not in foreign},
@@ -235,8 +235,11 @@ def _steps(
 
 
 def _wanted_leases(infra: InfraCluster, detection: Detection, mapped: Mapping[str, str]) -> tuple[str, ...]:
-    """Return the hosts whose health Lease should be read. Such Leases exist from OpenShift 4.22 (ovnkube v1.3.0)."""
-    if detection.minor is None or detection.minor < (4, 22):
+    """Return the hosts whose health Lease should be read, if they have one.
+
+    The release does not show whether they do: OpenShift also merges newer ovnkube code into its maintained releases.
+    """
+    if detection.topology is not Topology.INTERCONNECT:
         return ()
     return waiting.wanted_leases(infra, mapped, operand(infra))
 
@@ -266,7 +269,7 @@ def _wake_at(
 def next_report_check(heard: dt.datetime, now: dt.datetime) -> dt.datetime:
     """Return when to reread the agents' report times, of which `heard` is the oldest. A heartbeat triggers no plan."""
     heard = min(heard, now)  # a DPU's clock that is ahead must not put off the next full plan
-    return max(heard + REPORT_MAX_AGE, now + RECHECK_INTERVAL)
+    return max(heard + REPORT_CHECK_AGE, now + RECHECK_INTERVAL)
 
 
 def _idle(infra: InfraCluster, tenant: TenantCluster) -> TenantPlan:

@@ -12,6 +12,7 @@ from dpu_operator.model.shell import quoted
 from dpu_operator.plan.conditions.ovnkube_ready import ready_pods
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.health.causes import HARMLESS_TO_TRAFFIC
 from dpu_operator.plan.reports import report_on
 from dpu_operator.reasons import Reason, known_reason
 
@@ -21,6 +22,7 @@ _CATEGORIES = {
     Subject.OVNKUBE: Reason.OVN_KUBE_NOT_READY,
     Subject.AGENT: None,
     Subject.LEASE: None,
+    Subject.HOST_OVNKUBE: None,
     Subject.HOST: None,
     Subject.PODS: None,
     Subject.DRAIN: None,
@@ -29,9 +31,8 @@ _CATEGORIES = {
 """The `reason` label of the metric `dpu_unwell`, or None for the fact's own reason.
 
 Alerts select by this label. Subjects that cost a host its network come first, so that no other one hides them.
+Problems that are harmless to traffic keep their own reason, and come last.
 """
-_DESPITE_MAPPING = (Reason.INFRA_OVNKUBE_ON_DPU, Reason.NODE_VARIABLE_UNKNOWN, Reason.NODE_VARIABLE_REFUSED)
-"""Mapping problems of a DPU that may well have its host. They keep their own reason, and come last."""
 
 
 def count(situation: Situation, records: Sequence[Health]) -> Counts:
@@ -67,7 +68,7 @@ def warnings(members: Sequence[Obj], records: Sequence[Health]) -> Iterator[Node
 
 def _category(record: Health) -> str:
     facts = [fact for fact in record.facts if fact.state is State.UNHEALTHY]
-    reasons = {fact.subject: fact.reason for fact in facts if fact.reason not in _DESPITE_MAPPING}
+    reasons = {fact.subject: fact.reason for fact in facts if fact.reason not in HARMLESS_TO_TRAFFIC}
     categories = (category or reasons[subject] for subject, category in _CATEGORIES.items() if subject in reasons)
     return next(categories, facts[0].reason)
 

@@ -5,7 +5,7 @@ The cards' telemetry comes straight from the watched Nodes, because it changes e
 
 import datetime as dt
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
@@ -19,12 +19,10 @@ from dpu_operator import __version__
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.planned import TenantPlan
-from dpu_operator.plan.reports import report_on
-from dpu_shared.card_report import CardReport
+from dpu_operator.plan.reports import REPORT_MAX_AGE, report_on
+from dpu_shared.card_report import CardReport, FunctionReport
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
-SILENT = dt.timedelta(minutes=5)
-"""An agent counts as silent after this long without a report. It normally reports once a minute."""
 NAMED = 20
 """The most DPUs or hosts of one resource that get their own series for a problem, to bound cardinality."""
 LABEL_LIMIT = 320
@@ -94,7 +92,7 @@ class _Resources(Collector):
         yield from _reconciles(records)
         plans = {name: record.plan for name, record in records.items() if record.plan is not None}
         yield from _plans(plans)
-        since = self._clock() - SILENT
+        since = self._clock() - REPORT_MAX_AGE
         yield from _silent(plans, since)
         dpus = ((name, dpu) for name, plan in plans.items() for dpu in plan.counts.heard)
         yield from _cards({(name, dpu): card for name, dpu in dpus if (card := _current_card(self._node(dpu), since))})
@@ -192,7 +190,7 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
 
 
 def _silent(plans: Mapping[str, TenantPlan], since: dt.datetime) -> Iterable[Metric]:
-    """Yield the metrics for agents with no report after `since`. Computed per scrape: silence triggers no reconcile."""
+    """Yield the metrics for agents with no report after `since`."""
     silent = {
         name: sorted((time, dpu) for dpu, time in plan.counts.heard.items() if time < since)
         for name, plan in plans.items()
@@ -229,6 +227,17 @@ def _cards(cards: Mapping[tuple[str, str], CardReport]) -> Iterable[Metric]:
         {key: card.uplink.state == "up" for key, card in cards.items() if card.uplink},
     )
     yield _gauge(
+        "dpu_uplink_member_up",
+        "1 if this port of the card in the uplink's bond has a link, and 0 otherwise.",
+        ("resource", "dpu", "port"),
+        {(*key, port.name): port.state == "up" for key, card in cards.items() for port in card.members},
+    )
+    yield from _functions(functions)
+    yield from _flows(cards)
+
+
+def _functions(functions: Sequence[tuple[tuple[str, str], FunctionReport]]) -> Iterable[Metric]:
+    yield _gauge(
         "dpu_firmware_info",
         "The card's running and stored firmware. They differ while an update waits for a reset.",
         ("resource", "dpu", "running", "stored"),
@@ -240,14 +249,45 @@ def _cards(cards: Mapping[tuple[str, str], CardReport]) -> Iterable[Metric]:
         ("resource", "dpu", "function", "reporter"),
         {(*key, each.address, one.name): 1 for key, each in functions for one in each.health if not one.healthy},
     )
-    errors = CounterMetricFamily(
-        _PREFIX + "dpu_health_errors",
-        "Errors that the function's devlink health reporters have counted, including recovered ones.",
-        labels=["resource", "dpu", "function"],
+    yield _gauge(
+        "dpu_function_silent",
+        "1 for each PCI function of the card that does not respond to a health query.",
+        ("resource", "dpu", "function"),
+        {(*key, each.address): 1 for key, each in functions if each.silent},
     )
-    for labels, health in {_labels(*key, each.address): each.health for key, each in functions if each.health}.items():
-        errors.add_metric(labels, sum(reporter.errors for reporter in health))
-    yield errors
+    yield _counter(
+        "dpu_health_errors",
+        "Errors that the function's devlink health reporters have counted, including recovered ones.",
+        ("resource", "dpu", "function"),
+        {(*key, each.address): sum(one.errors for one in each.health) for key, each in functions if each.health},
+    )
+    yield _counter(
+        "dpu_firmware_errors",
+        "Errors that the function's health reporter fw has counted.",
+        ("resource", "dpu", "function"),
+        {(*key, each.address): one.errors for key, each in functions for one in each.health if one.name == "fw"},
+    )
+
+
+def _flows(cards: Mapping[tuple[str, str], CardReport]) -> Iterable[Metric]:
+    of_hosts = {
+        (*key, direction): counts
+        for key, card in cards.items()
+        if card.host_flows
+        for direction, counts in card.host_flows.by_direction().items()
+    }
+    yield _gauge(
+        "dpu_host_flows",
+        "The host's flows from the uplink (inbound) and to it (outbound), without those of the DPU itself.",
+        ("resource", "dpu", "direction"),
+        {key: counts.total for key, counts in of_hosts.items()},
+    )
+    yield _gauge(
+        "dpu_host_flows_offloaded",
+        "The host's flows that the card forwards in hardware.",
+        ("resource", "dpu", "direction"),
+        {key: counts.offloaded for key, counts in of_hosts.items()},
+    )
     yield _gauge(
         "dpu_flows",
         "Open vSwitch flows to and from the uplink. Absent if hardware offload is disabled.",
@@ -263,7 +303,14 @@ def _cards(cards: Mapping[tuple[str, str], CardReport]) -> Iterable[Metric]:
 
 
 def _gauge(name: str, text: str, labels: tuple[str, ...], values: Mapping[tuple[str, ...], float]) -> Metric:
-    family = GaugeMetricFamily(_PREFIX + name, text, labels=labels)
+    return _filled(GaugeMetricFamily(_PREFIX + name, text, labels=labels), values)
+
+
+def _counter(name: str, text: str, labels: tuple[str, ...], values: Mapping[tuple[str, ...], float]) -> Metric:
+    return _filled(CounterMetricFamily(_PREFIX + name, text, labels=labels), values)
+
+
+def _filled(family: GaugeMetricFamily | CounterMetricFamily, values: Mapping[tuple[str, ...], float]) -> Metric:
     # Two keys can become equal, and a series must be listed only once.
     for key, value in {_labels(*key): value for key, value in values.items()}.items():
         family.add_metric(key, value)

@@ -55,6 +55,13 @@ async def test_unchanged_heartbeat_wakes_no_reconciler(monkeypatch):
         await stage.until(lambda: woken)
 
 
+async def test_first_heartbeat_after_a_silence_wakes_its_reconciler(monkeypatch):
+    async with opened(monkeypatch) as stage:
+        woken = await started(stage, monkeypatch)
+        stage.edit(stage.infra, DPU, note(node_report.TIME, "2026-05-20T12:05:00Z"))
+        await stage.until(lambda: woken)
+
+
 async def test_card_telemetry_reaches_the_metrics_without_a_plan(monkeypatch):
     async with opened(monkeypatch) as stage:
         woken = await started(stage, monkeypatch)

@@ -203,7 +203,7 @@ class World:
         digest = HostConfig.from_spec(self.config["spec"]["hostConfig"]).config_hash()
         for ref in self.nodes():
             boot = self.live(ref)["status"]["nodeInfo"]["bootID"]
-            report = NodeReport(state, message=message, config_hash=digest, boot_id=boot).to_annotations()
+            report = NodeReport(state, message=message, config_hash=digest, boot_id=boot, time=NOW).to_annotations()
             self.edit(ref, lambda node, report=report: node["metadata"]["annotations"].update(report))
 
 

@@ -52,7 +52,6 @@ def fleet(environment: Environment, *, sizes: tuple[int, ...], samples: int, sec
         "fleet_copied_seconds": large["copied_seconds"],
         "fleet_start_seconds": large["start_seconds"],
         "fleet_status_seconds": large["status_seconds"],
-        "fleet_status_first_line_seconds": large["status_first_line_seconds"],
         "fleet_gather_seconds": large["gather_seconds"],
         "fleet_requests_per_minute": large["requests_per_minute"],
         "fleet_rest_requests": large["requests_by_cluster"],
@@ -79,9 +78,8 @@ def _measure(environment: Environment, dpus: Fleet, *, samples: int, seconds: fl
     found |= _rest(environment, seconds)
     found |= single_dpu.measure([(environment, dpus)], samples=samples)[0]
     found["update"] = pool_update.measure(environment, dpus)
-    firsts, ends = zip(*(_time_command(environment, "status") for _ in range(5)), strict=True)
-    found |= {"status_first_line_seconds": percentile(firsts, 50), "status_seconds": percentile(ends, 50)}
-    _, found["gather_seconds"] = _time_command(
+    found["status_seconds"] = percentile([_time_command(environment, "status") for _ in range(5)], 50)
+    found["gather_seconds"] = _time_command(
         environment, "gather", "--dest", str(environment.folder / f"{len(dpus.dpus)}.tar.gz")
     )
     found["peak_mib"] = process.resident_mib(environment.pid, "VmHWM")
@@ -157,16 +155,11 @@ def _rest(environment: Environment, seconds: float) -> Raw:
     }
 
 
-def _time_command(environment: Environment, *args: str) -> tuple[float, float]:
-    """Run a CLI command and return the seconds until its first line of output and until it exits."""
+def _time_command(environment: Environment, *args: str) -> float:
+    """Run a CLI command and return the seconds until it exits."""
     command = [sys.executable, "-m", "dpu_operator.cli", *args, "--kubeconfig", str(environment.infra.admin_kubeconfig)]
-    errors = environment.folder / "command.log"
     began = time.monotonic()
-    with errors.open("w") as log, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log) as running:
-        assert running.stdout is not None
-        running.stdout.readline()
-        first = time.monotonic() - began
-        running.stdout.read()
-    if running.returncode not in (0, 3):
-        raise RuntimeError(errors.read_text())
-    return round(first, 2), round(time.monotonic() - began, 2)
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    if result.returncode not in (0, 3):
+        raise RuntimeError(result.stderr)
+    return round(time.monotonic() - began, 2)

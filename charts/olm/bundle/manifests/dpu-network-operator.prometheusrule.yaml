@@ -89,7 +89,7 @@ spec:
       expr: |
         max by (namespace, resource, dpu) (
           dpu_operator_dpu_unwell{
-            reason=~"OvnKubeNotReady|Blocked|Degraded|RebootRequired|LeaseEnded|HostNotReady|HandOverIncomplete|VerificationFailed"}
+            reason=~"OvnKubeNotReady|Blocked|Degraded|RebootRequired|LeaseEnded|HostNotReady|HostOvnKubeNotReady|HandOverIncomplete|VerificationFailed"}
         )
       for: 10m
       labels:
@@ -150,22 +150,21 @@ spec:
         runbook: docs/troubleshooting.md#hostpodsconnected
     - alert: DPUAgentSilent
       expr: |
-        (
-          time() - max by (namespace, resource) (dpu_operator_agent_oldest_report_timestamp_seconds) > 300
+        max by (namespace, resource, dpu) (
+          dpu_operator_dpu_unwell{reason="AgentSilent"}
           or
-          max by (namespace, resource) (dpu_operator_dpus{state="NotReported"}) > 0
+          dpu_operator_agent_silent_since_timestamp_seconds
+          and on (namespace, resource) dpu_operator_dpus{state="NotReported"} > 0
+          and on (namespace, resource) dpu_operator_condition{type="MachineConfigApplied", status="True"}
         )
-        and on (namespace, resource)
-        dpu_operator_condition{type="MachineConfigApplied", status="True"}
       for: 15m
       labels:
         severity: warning
       annotations:
         summary: The agent on a DPU does not report.
         description: |
-          An agent on a DPU of {{ $labels.resource }} is not reporting, so nothing keeps the host's representor in its
-          bridge. Find the DPU by the Node annotation dpu.openshift.io/agent-time, which is updated every minute. On it,
-          run `systemctl status dpu-agent.service dpu-agent-image.service`.
+          The agent on DPU {{ $labels.dpu }} of {{ $labels.resource }} is not reporting, so nothing keeps the host's
+          representor in its bridge. On the DPU, run `systemctl status dpu-agent.service dpu-agent-image.service`.
         runbook: docs/troubleshooting.md#hostsconfigured
     - alert: DPUVersionSkew
       expr: |
@@ -195,29 +194,50 @@ spec:
           The uplink of DPU {{ $labels.dpu }} of {{ $labels.resource }} has no link, so its host is cut off from the
           network. Check the cable, the transceiver and the switch port. `dpu-agent status` on the DPU shows each port.
         runbook: docs/metrics.md#the-card
+    - alert: DPUUplinkMemberDown
+      expr: |
+        max by (namespace, resource, dpu, port) (dpu_operator_dpu_uplink_member_up) == 0
+        and on (namespace, resource, dpu) dpu_operator_dpu_uplink_up == 1
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: A port in the bond of a DPU has no link.
+        description: |
+          Port {{ $labels.port }} of DPU {{ $labels.dpu }} of {{ $labels.resource }} has no link, so its host depends on
+          the bond's other port alone. Check the cable, the transceiver and the switch port.
+        runbook: docs/metrics.md#the-card
     - alert: DPUCardUnhealthy
       expr: |
-        max by (namespace, resource, dpu) (dpu_operator_dpu_health_reporter_error)
+        max by (namespace, resource, dpu) (
+          dpu_operator_dpu_health_reporter_error{reporter!="fw"}
+          or dpu_operator_dpu_function_silent
+          or increase(dpu_operator_dpu_firmware_errors_total[20m]) > 0
+        )
       for: 5m
       labels:
         severity: warning
       annotations:
-        summary: A devlink health reporter of a DPU's card is in error.
+        summary: The card of a DPU reports an error, or does not respond.
         description: |
-          The card of DPU {{ $labels.dpu }} of {{ $labels.resource }} reports an error from which it has not recovered.
-          On the DPU, `dpu-agent status` names the reporter, and `journalctl -k -g mlx5_core` shows the cause.
+          The card of DPU {{ $labels.dpu }} of {{ $labels.resource }} reports an error, or one of its functions hangs.
+          On the DPU, `dpu-agent status` names the function, and `journalctl -k -g mlx5_core` shows the cause.
         runbook: docs/metrics.md#the-card
     - alert: DPUTrafficNotOffloaded
       expr: |
-        max by (namespace, resource, dpu) (dpu_operator_dpu_flows) > 0
-        and max by (namespace, resource, dpu) (dpu_operator_dpu_flows_offloaded) == 0
+        max by (namespace, resource, dpu) (
+          dpu_operator_dpu_host_flows > 0 and dpu_operator_dpu_host_flows_offloaded == 0
+          or
+          dpu_operator_dpu_flows > 0 and dpu_operator_dpu_flows_offloaded == 0
+          unless on (namespace, resource, dpu) dpu_operator_dpu_host_flows
+        )
         unless on (namespace, resource, dpu) dpu_operator_dpu_unwell{reason=~"HostNotReady|NotMapped"}
       for: 15m
       labels:
         severity: warning
       annotations:
-        summary: A DPU forwards all traffic in software.
+        summary: A DPU forwards its host's traffic in software.
         description: |
-          None of the uplink's flows on DPU {{ $labels.dpu }} of {{ $labels.resource }} is offloaded, so its CPU forwards
-          the host's traffic slowly. On the DPU, see `dpu-agent status`, and check that hw-tc-offload is on.
+          In one direction or both, no flow on DPU {{ $labels.dpu }} of {{ $labels.resource }} is offloaded, so its CPU
+          forwards the host's traffic slowly. On the DPU, see `dpu-agent status`, and check that hw-tc-offload is on.
         runbook: docs/metrics.md#the-card

@@ -15,7 +15,6 @@ from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequis
 from dpu_operator.commands.check.plan.upgrade import lookups_needed, upgrade_lines
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
-from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.status.plan.trouble import troubles
 from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES, Course
@@ -78,15 +77,14 @@ async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> 
             if upgrade_to:
                 sources = await registry_sources(cluster, infra.delivery, reader="this account")
                 upgrade = _Upgrade(upgrade_to, sources)
-    return [*_operator_status(infra, installed), *lines, *await _tenant(infra, into, of_dpus, now, upgrade)]
+    return [*_operator_status(infra), *lines, *await _tenant(infra, into, of_dpus, now, upgrade)]
 
 
-def _operator_status(infra: InfraCluster, installed: Installed) -> list[Prerequisite]:
+def _operator_status(infra: InfraCluster) -> list[Prerequisite]:
     """Return the status of an existing resource. It comes first, because the operator sees more than a command."""
     if "status" not in infra.config:
         return []
-    running = bool(installed.holder) if installed.lease in (Visibility.PRESENT, Visibility.ABSENT) else None
-    first = next(iter(troubles(dataclasses.replace(infra, operator_running=running))), None)
+    first = next(iter(troubles(infra)), None)
     if first is None:
         return [Prerequisite("infra", "status", CheckState.OK, f"OVNKubeConfig {infra.owner} is Ready.")]
     if first.state is State.WAITING:

@@ -3,7 +3,7 @@
 import datetime as dt
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from dpu_operator.kinds import (
     CONFIG_MAP,
@@ -38,12 +38,21 @@ from dpu_operator.observe.clusters import Listing, Source
 from dpu_operator.observe.once import listed, seen
 from dpu_operator.observe.registries import PULL_SECRET
 from dpu_operator.observe.related_images import related_images
-from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, WRITTEN_KINDS, infra_node, tenant_node
+from dpu_operator.observe.scope import (
+    INFRA_OVN_NAMESPACE,
+    MIRROR_KINDS,
+    OPERAND_SELECTOR,
+    WRITTEN_KINDS,
+    infra_node,
+    operand_pod,
+    tenant_node,
+)
 from dpu_operator.plan.tenant import cluster_identity
 from dpu_shared.errors import UserError
 
 OPERATOR = "dpu-network-operator"
 """The operator's default namespace, and the name of its ServiceAccount."""
+CONFIGS, _NODES = Ref(OVN_KUBE_CONFIG, None, ""), Ref(NODE, None, "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,21 +81,39 @@ async def _list_all(cluster: Cluster, *requested: Ref) -> Source:
 
 async def infra_cluster(cluster: Cluster, config: Obj, *, now: dt.datetime) -> InfraCluster:
     """Read the infra cluster's objects that determine the prerequisites and what the DPUs already run."""
-    space = config["metadata"]["namespace"]
+    return await infra_of_resource(cluster, await cluster_wide(cluster), config, now=now)
+
+
+async def cluster_wide(cluster: Cluster) -> Source:
+    """Read the objects of the infra cluster that all OVNKubeConfigs share."""
     source = await _list_all(
         cluster,
-        Ref(OVN_KUBE_CONFIG, None, ""),
+        _NODES,
+        CONFIGS,
         Ref(MACHINE_CONFIG_POOL, None, ""),
-        Ref(CONFIG_MAP, space, ""),
-        Ref(DAEMON_SET, space, ""),
-        Ref(NAMESPACE, None, space),
         Ref(DAEMON_SET, INFRA_OVN_NAMESPACE, "ovnkube-node"),
-        Ref(NODE, None, ""),
+        PLACE,
         *(Ref(kind, None, "") for kind in MIRROR_KINDS),
     )
-    source[Ref(NODE, None, "")] = source[Ref(NODE, None, "")].reduced(infra_node)
-    config, others = _with_live_state(config, source[Ref(OVN_KUBE_CONFIG, None, "")].objects, now)
-    return clusters.infra_cluster(source, config, others=others, delivery=delivery(source), now=now)
+    source[_NODES] = source[_NODES].reduced(infra_node)
+    return source
+
+
+async def infra_of_resource(
+    cluster: Cluster, shared: Source, config: Obj, *, now: dt.datetime, with_pods: bool = False
+) -> InfraCluster:
+    """Add a resource's own objects to the result of `cluster_wide`. Its DPUs' pods are large, and so are optional."""
+    space = config["metadata"]["namespace"]
+    source = shared | await _list_all(
+        cluster, Ref(CONFIG_MAP, space, ""), Ref(DAEMON_SET, space, ""), Ref(NAMESPACE, None, space)
+    )
+    if with_pods:
+        pods = await listed(cluster, Ref(POD, space, ""), labels=OPERAND_SELECTOR)
+        source[Ref(POD, space, OPERAND_SELECTOR)] = pods.reduced(operand_pod)
+    config, others = _with_live_state(config, source[CONFIGS].objects, now)
+    infra = clusters.infra_cluster(source, config, others=others, delivery=delivery(source), now=now)
+    lease = clusters.one(source, PLACE)
+    return replace(infra, operator_running=bool(holder(lease.object, now)) if lease.settled else None)
 
 
 def delivery(source: Source) -> Kind:

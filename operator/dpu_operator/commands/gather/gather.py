@@ -116,8 +116,6 @@ async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
     missing = []
     try:
         both: Sequence[fleet.Both] = await fleet.observe(cluster, tenant=tenant, now=now)
-        if tenant and not both:
-            raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
     except ApiError as error:  # other resources may still be readable
         both = ()
         missing.append(Missing(f"infra: the health of the DPUs: {error}."))

@@ -1,9 +1,6 @@
 """The command line of `dpu-operator status` and `explain`."""
 
 import argparse
-import os
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 from dpu_operator.commands.common.arguments import (
     Commands,
@@ -15,9 +12,9 @@ from dpu_operator.commands.common.arguments import (
 )
 
 _STATUS_EPILOG = """\
-Problems of a whole tenant are printed first, on standard error. Tenants follow by name, and those that do not respond
-come last. The exit code is 3 if a tenant, DPU or host is unhealthy, changing or in an unknown state. A host that waits
-for its hand-over counts as healthy. As a kubectl plugin, this command is `kubectl dpu status`.
+Problems of a whole tenant are printed first, on standard error. The exit code is 3 if a tenant, DPU or host is
+unhealthy, changing or in an unknown state. A host that waits for its hand-over counts as healthy. As a kubectl plugin,
+this command is `kubectl dpu status`.
 
 examples:
   dpu-operator status --unwell -o wide                       which DPUs are not healthy, and why
@@ -64,7 +61,7 @@ def _explain(commands: Commands) -> None:
         commands,
         "explain",
         summary="show why a DPU does not serve its host, and how to fix it",
-        description="Show each fact about a DPU and its host, then the first cause and its remedy.\n"
+        description="Show each fact about a DPU and its host, then each independent cause and its remedy.\n"
         "The command only reads.",
         epilog=_EXPLAIN_EPILOG,
     )
@@ -76,32 +73,12 @@ def _explain(commands: Commands) -> None:
 
 
 def _do_status(arguments: argparse.Namespace) -> int:
-    with _without_system_authorities():
-        from dpu_operator.commands.status import status  # noqa: PLC0415
+    from dpu_operator.commands.status import status  # noqa: PLC0415
 
     return status.main(arguments)
 
 
 def _do_explain(arguments: argparse.Namespace) -> int:
-    with _without_system_authorities():
-        from dpu_operator.commands.status import explain  # noqa: PLC0415
+    from dpu_operator.commands.status import explain  # noqa: PLC0415
 
     return explain.main(arguments)
-
-
-@contextmanager
-def _without_system_authorities() -> Iterator[None]:
-    """Hide the system's CA certificates during an import. Loading them takes a tenth of the startup time.
-
-    aiohttp loads them on import for its default TLS context, which these commands never use.
-    """
-    before = {name: os.environ.get(name) for name in ("SSL_CERT_FILE", "SSL_CERT_DIR")}
-    os.environ |= dict.fromkeys(before, os.devnull)
-    try:
-        yield
-    finally:
-        for name, value in before.items():
-            if value is None:
-                del os.environ[name]
-            else:
-                os.environ[name] = value

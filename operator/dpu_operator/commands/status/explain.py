@@ -1,10 +1,10 @@
-"""`dpu-operator explain NODE`: the health record of one DPU or host, with the first cause and its remedy."""
+"""`dpu-operator explain NODE`: the health record of one DPU or host, with its causes and their remedies."""
 
 import argparse
 import asyncio
 from collections.abc import Sequence
 
-from dpu_operator.commands.status.plan.tenant import Tenant, as_data
+from dpu_operator.commands.status.plan.tenant import Tenant, as_data, is_transition
 from dpu_operator.commands.status.status import read_tenants
 from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES
 from dpu_operator.kube.access import Access
@@ -34,14 +34,17 @@ def main(arguments: argparse.Namespace) -> int:
         console.show_json(as_data(tenant, record, with_cause=True))
     else:
         console.show(*text(tenant, record))
-    cause = tenant.first_cause(record)
-    return 0 if cause is None or known_reason(cause.reason).course is Course.PLANNED else 3
+    return 0 if is_good(tenant, record) else 3
+
+
+def is_good(tenant: Tenant, record: Health) -> bool:
+    planned = all(known_reason(cause.reason).course is Course.PLANNED for cause in tenant.causes(record))
+    return planned and (record.state is State.HEALTHY or record.awaits_hand_over)
 
 
 async def _read(access: Access, tenant: str) -> Sequence[Tenant]:
     async with Cluster(access) as cluster:
-        # The start times of its containers show whether a pod has missed a reboot of its host.
-        return await read_tenants(cluster, tenant, in_full=True)
+        return await read_tenants(cluster, tenant)
 
 
 def find(tenants: Sequence[Tenant], name: str) -> tuple[Tenant, Health]:
@@ -90,12 +93,18 @@ def _not_found(name: str, tenants: Sequence[Tenant]) -> UserError:
 
 
 def text(tenant: Tenant, record: Health) -> list[str]:
-    """Return the lines for a terminal: each fact, and then the first cause."""
+    """Return the lines for a terminal: each fact, and then each cause."""
     lines = [f"{record.dpu or 'No DPU'}, of {tenant.name}, in {record.host or 'no host'}", ""]
     lines += [f"{_mark(fact):<8}{fact.subject:<15}{fact.message}" for fact in record.facts]
-    if cause := tenant.first_cause(record):
-        remedy = cause.remedy if isinstance(cause, Fact) else ""
-        return [*lines, "", f"First cause: {cause.message}", *filter(None, [_advice(cause.state, remedy)])]
+    if record.awaits_hand_over and record.cause and is_good(tenant, record):
+        waits = f"Nothing is broken. {record.dpu} waits for the hand-over of {record.host}."
+        return [*lines, "", waits, *filter(None, [record.cause.remedy])]
+    if causes := tenant.causes(record):
+        for cause in causes:
+            label = "In progress" if is_transition(cause) else "First cause" if cause is causes[0] else "Another cause"
+            remedy = cause.remedy if isinstance(cause, Fact) else ""
+            lines += ["", f"{label}: {cause.message}", *filter(None, [_advice(cause.state, remedy)])]
+        return lines
     if tenant.troubles:
         return [*lines, "", f"This DPU has no problem of its own. {tenant.name} reports: {tenant.troubles[0].message}"]
     return [

@@ -1,208 +1,140 @@
-"""Takes a read-only snapshot of all OVNKubeConfigs, their DPUs and their tenants."""
+"""Reads all OVNKubeConfigs with their DPUs and tenants: the snapshot of every command, and what shows health."""
 
 import asyncio
-import contextlib
 import dataclasses
 import datetime as dt
-from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
-from typing import Any, NamedTuple, Self
+from collections.abc import Callable, Sequence
 
-from dpu_operator.commands.common.snapshot import delivery, holder
-from dpu_operator.commands.status import fleet_dpus, fleet_tenant
-from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG_POOL, OVN_KUBE_CONFIG, Obj
-from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.concurrency import Item, Result
-from dpu_operator.kube.leader import PLACE
-from dpu_operator.model.clusters import InfraCluster, Seen, TenantCluster, Visibility
-from dpu_operator.model.fields import full_name, text_at
-from dpu_operator.model.objects import Ref
-from dpu_operator.observe import clusters
-from dpu_operator.observe.clusters import Listing, Source
-from dpu_operator.observe.once import listed
-from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
-from dpu_operator.plan.nodes.variables import NODE_ENV
-from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME
+from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.status.plan.releases import has_earlier_pods
+from dpu_operator.kinds import CONTROLLER_REVISION, LEASE, NODE, OVN_KUBE_CONFIG, POD, SECRET, Obj
+from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.concurrency import AT_ONCE, map_concurrently
+from dpu_operator.model.clusters import UNSEEN_TENANT, InfraCluster, LinkState, TenantCluster, TenantLink, Visibility
+from dpu_operator.model.fields import full_name, map_at, name_of
+from dpu_operator.model.objects import STARTING, Ref
+from dpu_operator.observe import credentials
+from dpu_operator.observe.clusters import Source
+from dpu_operator.observe.once import listed, seen
+from dpu_operator.observe.scope import HOST_OVNKUBE_SELECTOR, OPERAND_SELECTOR, host_ovnkube_pod, host_pod
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.health import host_ovnkube
+from dpu_operator.plan.nodes import mac_addresses
+from dpu_operator.plan.ovnkube.image import daemon_set_ref
+from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_operator.plan.tenant import cluster_identity
+from dpu_shared.errors import UserError
 
-TENANTS_AT_ONCE = 6
-"""Limits concurrency so that the first tenants can be shown early, instead of all of them late."""
-TURN = 0.2
-"""Seconds after which a tenant gives up its slot: a distant one is slow, but uses little CPU time."""
-SILENCE = 1.0
-"""Seconds after which a tenant that has not responded no longer delays the output of the others."""
+TENANT_TIMEOUT = 5.0
+"""Seconds for each request to a tenant. It is short, because an unreachable tenant delays the output."""
+_LEASE_PREFIX = "ovn-dpu-"
 
 Both = tuple[InfraCluster, TenantCluster]
 
 
-class PendingRequests(NamedTuple):
-    """The pending requests for the DPUs and the tenant of one OVNKubeConfig."""
-
-    both: asyncio.Task[Both]
-    settled: asyncio.Event
-    """Set when the requests have finished, the tenant has not responded within SILENCE, or infra has failed."""
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class Fleet:
-    """Every OVNKubeConfig, by namespace and name."""
-
-    infra: tuple[InfraCluster, ...]
-    """The infra snapshot of each resource, still without nodes and pods."""
-    pending: tuple[PendingRequests, ...]
-
-    async def all(self) -> tuple[Both, ...]:
-        """Wait for the complete snapshots of all resources."""
-        return tuple(await asyncio.gather(*(each.both for each in self.pending)))
-
-    async def as_completed(self) -> AsyncIterator[Both]:
-        """Yield the snapshots in order as they arrive. Unresponsive tenants come last, so they delay no others."""
-        late = []
-        for each in self.pending:
-            await each.settled.wait()
-            if each.both.done():
-                yield each.both.result()
-            else:
-                late.append(each.both)
-        for both in late:
-            yield await both
-
-
-async def observe(cluster: Cluster, *, tenant: str = "", now: dt.datetime) -> tuple[Both, ...]:
-    """Read all OVNKubeConfigs, or those that `tenant` selects. Return a snapshot of both clusters for each."""
-    async with start_observing(cluster, tenant=tenant, now=now, in_full=True) as fleet:
-        return await fleet.all()
-
-
-@contextlib.asynccontextmanager
-async def start_observing(
-    cluster: Cluster, *, tenant: str = "", now: dt.datetime, in_full: bool = False
-) -> AsyncIterator[Fleet]:
-    """Start reading every OVNKubeConfig with its DPUs and its tenant. Leaving the block cancels all requests.
+async def observe(
+    cluster: Cluster, *, tenant: str = "", now: dt.datetime, progress: Callable[[Sequence[str]], None] = lambda _: None
+) -> list[Both]:
+    """Return a snapshot of both clusters for each OVNKubeConfig, by name. An unreachable tenant is part of the result.
 
     Args:
         cluster: the infra API server.
         tenant: selects the resources of one namespace, or one resource as `<namespace>/<name>`.
         now: the time of the snapshot.
-        in_full: read full objects for healthy pods too, instead of a summary.
+        progress: called with the resources that are still being read.
 
     Raises:
         ClusterError: the infra cluster does not respond, or forbids listing the resources or the nodes.
+        UserError: `tenant` selects nothing.
+
     """
-    async with _Tasks() as tasks:
-        configs = tasks.begin(_configs(cluster))
-        chosen = tasks.begin(_chosen(configs, tenant))
-        infra = tasks.begin(_infra(cluster, configs, chosen, now))
-        printed = tasks.begin(fleet_dpus.pod_rows(None if in_full else cluster.access))
-        slots = asyncio.Semaphore(TENANTS_AT_ONCE)
+    shared = await snapshot.cluster_wide(cluster)
+    for kind in (OVN_KUBE_CONFIG, NODE):
+        if shared[Ref(kind, None, "")].visibility is not Visibility.PRESENT:
+            await cluster.list(kind, limit=1)  # raises the API server's own error
+    configs = {
+        full_name(config): config
+        for config in sorted(shared[snapshot.CONFIGS].objects, key=full_name)
+        if tenant in ("", config["metadata"]["namespace"], full_name(config))
+    }
+    if tenant and not configs:
+        raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
+    pending, slots = list(configs), asyncio.Semaphore(AT_ONCE)
 
-        async def both(number: int, config: Obj, settled: asyncio.Event) -> Both:
-            try:
-                dpus, tenant_read = await start(number, config)
-            finally:
-                settled.set()
-            return _verified(await dpus, await tenant_read)
+    async def both(config: Obj) -> Both:
+        async with slots:
+            infra = await _infra(cluster, shared, config, now)
+            found = await _tenant(cluster, infra)
+        pending.remove(infra.owner)
+        progress(pending)
+        return infra, found
 
-        async def start(number: int, config: Obj) -> tuple[Awaitable[InfraCluster], Awaitable[TenantCluster]]:
-            heard = asyncio.Event()
-            async with slots:
-                # Read the Secret first, so that the list of nodes reuses its connection. A new one costs more.
-                secret = await fleet_tenant.kubeconfig(cluster, config)
-                tenant_read = tasks.begin(fleet_tenant.read(secret, config, heard))
-                dpus = tasks.begin(fleet_dpus.read(cluster, (await infra)[number], printed))
-                await asyncio.wait((tenant_read, dpus), timeout=TURN)
-            await asyncio.wait((dpus,))  # a slow infra cluster must not count against the tenant's timeout
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(SILENCE):
-                    await heard.wait()
-            if heard.is_set():
-                await asyncio.wait((tenant_read,))
-            return dpus, tenant_read
-
-        pending = []
-        for number, config in enumerate(await chosen):
-            settled = asyncio.Event()
-            pending.append(PendingRequests(tasks.begin(both(number, config, settled)), settled))
-        yield Fleet(await infra, tuple(pending))
+    progress(pending)
+    return await asyncio.gather(*map(both, configs.values()))
 
 
-class _Tasks:
-    """A group of tasks that are cancelled when the block exits. Unlike in a TaskGroup, a failure cancels nothing."""
-
-    def __init__(self) -> None:
-        self._all: list[asyncio.Task[Any]] = []
-
-    def begin(self, work: Coroutine[Any, Any, Result]) -> asyncio.Task[Result]:
-        task = asyncio.create_task(work)
-        self._all.append(task)
-        return task
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        for task in self._all:
-            task.cancel()
-        await asyncio.gather(*self._all, return_exceptions=True)
+async def _infra(cluster: Cluster, shared: Source, config: Obj, now: dt.datetime) -> InfraCluster:
+    infra = await snapshot.infra_of_resource(cluster, shared, config, now=now, with_pods=True)
+    if not has_earlier_pods(infra.live.get(daemon_set_ref(infra.namespace)), infra.pods):
+        return infra
+    revisions = await listed(cluster, Ref(CONTROLLER_REVISION, infra.namespace, ""), labels=OPERAND_SELECTOR)
+    return dataclasses.replace(infra, revisions=revisions.objects)
 
 
-async def _configs(cluster: Cluster) -> list[Obj]:
-    return (await cluster.list(OVN_KUBE_CONFIG))[0]
+async def _tenant(cluster: Cluster, infra: InfraCluster) -> TenantCluster:
+    """Read a resource's tenant with the operator's kubeconfig."""
+    space, name = infra.namespace, infra.spec["kubeConfigFile"]
+    reading = credentials.read(await seen(cluster, Ref(SECRET, space, name)), name=name, namespace=space)
+    if reading.access is None:
+        return _unread(reading.credential.problem or f"Secret {space}/{name} may not be read.")
+    # The connect timeout is generous, because parsing other responses blocks the event loop meanwhile.
+    access, namespace = reading.access.with_retries(), infra.spec["tenantNamespace"]
+    by_mac = any(map(mac_addresses.reported, pool_state.members(infra.pool.object, infra.nodes)))
+    try:
+        async with Cluster(access, request_timeout=TENANT_TIMEOUT, connect_timeout=TENANT_TIMEOUT) as client:
+            tenant = await snapshot.tenant_cluster(client, namespace=namespace, card_macs=by_mac)
+            if tenant.nodes_visibility is not Visibility.PRESENT:
+                return _unread(f"{access.host}: the operator's account may not list nodes.")
+            # If the Secret leads to another cluster, its hosts may have the same names.
+            if problem := cluster_identity.infra_itself(tenant, infra) or cluster_identity.other_tenant(tenant, infra):
+                return _unread(problem)
+            return await _with_health(client, tenant, namespace)
+    except ClusterError as error:
+        return _unread(f"{access.host}: {error}.")
 
 
-async def _chosen(configs: Awaitable[list[Obj]], tenant: str) -> list[Obj]:
-    found = [each for each in await configs if tenant in ("", each["metadata"]["namespace"], full_name(each))]
-    return sorted(found, key=full_name)
+def _unread(why: str) -> TenantCluster:
+    return dataclasses.replace(UNSEEN_TENANT, link=TenantLink(LinkState.DOWN, why))
 
 
-async def _infra(
-    cluster: Cluster, configs: Awaitable[list[Obj]], chosen: Awaitable[list[Obj]], now: dt.datetime
-) -> tuple[InfraCluster, ...]:
-    (pools, lease), daemon_sets, config_maps = await asyncio.gather(
-        _one_by_one(lambda ref: listed(cluster, ref), (Ref(MACHINE_CONFIG_POOL, None, ""), PLACE)),
-        _by_namespace(cluster, Ref(DAEMON_SET, None, DAEMON_SET_NAME), chosen),
-        _one_by_one(
-            lambda name: _by_namespace(cluster, Ref(CONFIG_MAP, None, name), chosen),
-            (NODE_ENV, ENV_OVERRIDES),
-        ),
+async def _with_health(client: Cluster, tenant: TenantCluster, namespace: str) -> TenantCluster:
+    """Add the DPUs' Leases, the pods that are scheduled but Pending, and the hosts' ovnkube pods if they matter."""
+    if host_ovnkube.needs_pods(tenant):
+        pods = await listed(client, Ref(POD, namespace, ""), labels=HOST_OVNKUBE_SELECTOR)
+        if pods.visibility is Visibility.PRESENT:
+            tenant = dataclasses.replace(tenant, host_ovnkube_pods=pods.reduced(host_ovnkube_pod).objects)
+    starting = await listed(client, Ref(POD, None, ""), fields=STARTING)
+    leases = await _leases(client, namespace, tenant.nodes)
+    return dataclasses.replace(
+        tenant,
+        leases={name_of(each).removeprefix(_LEASE_PREFIX): each for each in leases},
+        starting_pods=starting.reduced(host_pod).objects,
     )
-    result = []
-    for config in await chosen:
-        space = config["metadata"]["namespace"]
-        source: Source = defaultdict(Listing)
-        source[Ref(MACHINE_CONFIG_POOL, None, "")] = pools
-        source[Ref(DAEMON_SET, space, "")] = daemon_sets[space]
-        source[Ref(CONFIG_MAP, space, "")] = Listing(sum((found[space].objects for found in config_maps), ()))
-        others = tuple(other for other in await configs if other is not config)
-        infra = clusters.infra_cluster(source, config, others=others, delivery=delivery(source), now=now)
-        result.append(dataclasses.replace(infra, operator_running=_running(lease.one(PLACE.name), now)))
-    return tuple(result)
 
 
-async def _one_by_one(read: Callable[[Item], Awaitable[Result]], items: Iterable[Item]) -> list[Result]:
-    """Read sequentially: for small responses, that is faster than opening a connection for each."""
-    return [await read(item) for item in items]
+async def _leases(client: Cluster, namespace: str, nodes: Sequence[Obj]) -> list[Obj]:
+    leases = await listed(client, Ref(LEASE, namespace, ""))
+    if leases.visibility is Visibility.PRESENT:
+        return [each for each in leases.objects if name_of(each).startswith(_LEASE_PREFIX)]
 
+    async def by_name(node: Obj) -> Obj | None:
+        try:
+            return await client.get(Ref(LEASE, namespace, f"{_LEASE_PREFIX}{name_of(node)}"))
+        except ApiError as error:
+            if error.status not in (403, 404):
+                raise
+            return None
 
-def _running(lease: Seen, now: dt.datetime) -> bool | None:
-    """Return whether an operator is renewing its Lease, or None if the Lease cannot be read."""
-    return bool(holder(lease.object, now)) if lease.visibility in (Visibility.PRESENT, Visibility.ABSENT) else None
-
-
-async def _by_namespace(cluster: Cluster, ref: Ref, chosen: Awaitable[list[Obj]]) -> dict[str, Listing]:
-    """List objects by namespace with one cluster-wide request, or one for each namespace if that is forbidden."""
-    everywhere = await listed(cluster, ref)
-    spaces = sorted({text_at(config, "metadata", "namespace") for config in await chosen})
-    if everywhere.visibility is not Visibility.PRESENT:
-        each = (listed(cluster, Ref(ref.kind, space, ref.name)) for space in spaces)
-        return dict(zip(spaces, await asyncio.gather(*each), strict=True))
-    found: dict[str, list[Obj]] = {space: [] for space in spaces}
-    for obj in everywhere.objects:
-        found.get(text_at(obj, "metadata", "namespace"), []).append(obj)
-    return {space: Listing(tuple(objects), Visibility.PRESENT) for space, objects in found.items()}
-
-
-def _verified(infra: InfraCluster, tenant: TenantCluster) -> Both:
-    """Drop what was read if the Secret leads to another cluster, whose hosts may have the same names."""
-    problem = cluster_identity.infra_itself(tenant, infra) or cluster_identity.other_tenant(tenant, infra)
-    return infra, fleet_tenant.unread(problem) if problem else tenant
+    # The accounts of earlier releases may not list them.
+    hosts = (node for node in nodes if DPU_HOST_ADDR in map_at(node, "metadata", "annotations"))
+    return list(filter(None, await map_concurrently(by_name, hosts)))

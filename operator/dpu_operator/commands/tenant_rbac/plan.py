@@ -37,8 +37,9 @@ from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
 MAINTENANCE = "dpu-operator-maintenance"
 """The name of the roles that allow the operator to drain hosts."""
 WATCH = ("list", "watch")
-"""The verbs that a watch needs. `get` is used only for objects that are not watched."""
-GET = ("get",)
+"""The verbs that a watch needs."""
+READ = ("get", "list")
+"""For objects that are not watched: the operator gets a few, and `status` lists all."""
 
 _RBAC = "rbac.authorization.k8s.io"
 
@@ -97,7 +98,7 @@ def _operator(purpose: Purpose) -> list[Obj]:
             ACCOUNTS_NAMESPACE,
             [_rule(SERVICE_ACCOUNT, WATCH, [OPERATOR_ACCOUNT]), *(tokens if purpose.token_renewal else ())],
         ),
-        (purpose.tenant_namespace, [*_named(here), _rule(ROLE_BINDING, WATCH, [OPERATOR_ACCOUNT]), _rule(LEASE, GET)]),
+        (purpose.tenant_namespace, [*_named(here), _rule(ROLE_BINDING, WATCH, [OPERATOR_ACCOUNT]), _rule(LEASE, READ)]),
         # Pods lose their network when their host's DPU reboots, and no other component reports that.
         (None, [_rule(NODE, WATCH), _rule(POD, WATCH), *_named(cluster_wide), *features]),
     ]

@@ -40,3 +40,6 @@ spec:
           value: "180000"
       hostNetwork: true
       serviceAccountName: ovn-kubernetes-node
+status:
+  desiredNumberScheduled: 3
+  numberReady: 3

@@ -254,6 +254,8 @@ class ResourceWatches:
         if self.tenant is not None:
             self.tenant.watch_account()
             self.tenant.want(plan.tenant_keys)
+            if plan.wants_host_ovnkube_pods:
+                self.tenant.want_host_ovnkube_pods()
             if plan.has_hosts and self.tenant.link.state is LinkState.UP:
                 self._starting_pods.want(self.tenant.access)
 

@@ -5,7 +5,7 @@ import dataclasses
 import functools
 from collections.abc import Callable, Iterable
 
-from dpu_operator.kinds import NETWORK_ATTACHMENT, NODE, SRIOV_NODE_STATE, Obj
+from dpu_operator.kinds import NETWORK_ATTACHMENT, NODE, POD, SRIOV_NODE_STATE, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.link import LinkGate
@@ -14,7 +14,7 @@ from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import clusters, networks
 from dpu_operator.observe.bluefield_cards import card_macs, card_state
 from dpu_operator.observe.clusters import Listing
-from dpu_operator.observe.scope import OPTIONAL, REQUIRED, tenant_node
+from dpu_operator.observe.scope import HOST_OVNKUBE_SELECTOR, OPTIONAL, REQUIRED, host_ovnkube_pod, tenant_node
 from dpu_operator.observe.watches.account import OwnAccount
 from dpu_operator.observe.watches.drains import DrainWatches
 from dpu_operator.observe.watches.group import WatchGroup
@@ -98,6 +98,16 @@ class TenantWatches:
     def want_card_macs(self) -> None:
         """Watch the SR-IOV operator's reports of the hosts' cards, if they exist and we may read them."""
         self._watches.add(_CARDS, optional=True, keep=card_state, on_change=lambda _: self._on_change(None, None))
+
+    def want_host_ovnkube_pods(self) -> None:
+        """Watch the hosts' ovnkube pods from now on. Listing them again for each step of a rollout would cost more."""
+        self._watches.add(
+            Ref(POD, self.namespace, ""),
+            labels=HOST_OVNKUBE_SELECTOR,
+            optional=True,
+            keep=host_ovnkube_pod,
+            on_change=lambda _: self._on_change(None, None),
+        )
 
     @property
     def settled(self) -> bool:

@@ -28,6 +28,8 @@ class Findings:
     """Facts about every DPU that has no fact of its own on that subject."""
     hosts_without_dpu: tuple[str, ...] = ()
     mapping: Mapping[str, Fact] = field(default_factory=dict)
+    current: bool = True
+    """Whether an operator is known to be active. Otherwise these facts and its conditions can have any age."""
 
 
 def publish(findings: Findings) -> Obj:

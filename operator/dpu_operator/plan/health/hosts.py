@@ -51,6 +51,15 @@ class Hosts:
         problem = self._mapping.problems.get(dpu)
         return self._mapping.rejected.get(dpu, "") if problem and problem.reason in _RIGHT_HOST else ""
 
+    def node(self, host: str) -> Obj:
+        """Return the host's Node, or an empty object if it is not known to exist now."""
+        return self._nodes.get(host, {}) if self._tenant.link.state is LinkState.UP else {}
+
+    def uses_dpu(self, host: str) -> bool:
+        """Return whether the host is known to have left its network to a DPU."""
+        node = self.node(host)
+        return bool(node) and self._label in labels_of(node) and not self.transition(host)
+
     def awaits_hand_over(self, dpu: str) -> bool:
         """Return whether the DPU's only mapping problem is that its host has not been handed over."""
         problem = self._mapping.problems.get(dpu)
@@ -87,9 +96,8 @@ class Hosts:
         if self._label not in labels_of(node):
             return _not_handed_over(node)
         if serving.is_not_ready(node):
-            remedy = f"Run `kubectl describe node {quoted(host)}` in the tenant, and check the host's kubelet."
             message = f"Node {host} is not Ready in the tenant."
-            fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HOST_NOT_READY, remedy)
+            fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HOST_NOT_READY, _see_node(host))
             return transient(fact, ready_deadline(node, GRACE_PERIOD), self._now)
         if dig(node, "spec", "unschedulable"):
             return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant, and cordoned.", "Cordoned")
@@ -129,8 +137,15 @@ def _not_handed_over(node: Obj) -> Fact:
         remedy = f"Run `{HOSTS_COMMAND} --apply`, and then the same with `--hand-over {quoted(host)}`."
         return Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HAND_OVER_INCOMPLETE, remedy)
     taken_back = "was taken back, and " * (text_at(node, "metadata", "annotations", PROGRESS) == Progress.TAKEN_BACK)
-    message = f"Node {host} {taken_back}has its own network{', but is not Ready' * serving.is_not_ready(node)}."
+    if serving.is_not_ready(node):
+        message = f"Node {host} {taken_back}does not use its DPU, but is not Ready."
+        return Fact(Subject.HOST, State.UNKNOWN, message, Reason.HOST_NOT_READY, _see_node(host))
+    message = f"Node {host} {taken_back}has its own network."
     return Fact(Subject.HOST, State.WAITING, message, Reason.WAITING_FOR_HAND_OVER)
+
+
+def _see_node(host: str) -> str:
+    return f"Run `kubectl describe node {quoted(host)}` in the tenant, and check the host's kubelet."
 
 
 def failed_verification(node: Obj) -> Fact | None:

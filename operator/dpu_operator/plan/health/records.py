@@ -3,20 +3,22 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from dpu_operator.kinds import MACHINE_CONFIG, Obj
-from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import condition, is_ready, name_of, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject, state_of, transient
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_stall, pool_state
-from dpu_operator.plan.health import host_pods
+from dpu_operator.plan.health import evidence, host_pods
 from dpu_operator.plan.health import mapping as mapping_facts
 from dpu_operator.plan.health.findings import Findings
+from dpu_operator.plan.health.host_ovnkube import HostOvnKubes
 from dpu_operator.plan.health.hosts import Hosts, ready_deadline, without_dpu_fact
 from dpu_operator.plan.nodes.mapping import NodeMapping
+from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
-from dpu_operator.plan.reports import HOST_REMEDIES, host_state, report_on, waits_for_empty_host
+from dpu_operator.plan.reports import HOST_REMEDIES, REPORT_MAX_AGE, host_state, report_on, waits_for_empty_host
 from dpu_operator.reasons import Course, Reason
 from dpu_shared.host_config import HostConfig
 
@@ -29,6 +31,7 @@ _CONSEQUENCES: Mapping[str, tuple[Subject, ...]] = {
     Reason.WAITING_FOR_AGENT: (Subject.CONFIGURATION,),
     Reason.DPU_AWAY: (Subject.NODE,),
     Reason.LEASE_ENDED: (Subject.NODE, Subject.OVNKUBE),
+    Reason.HOST_OVNKUBE_NOT_READY: (Subject.NODE, Subject.OVNKUBE),
     Reason.HOST_NOT_READY: (Subject.NODE, Subject.OVNKUBE),
 }
 """Reasons that are expected while one of these subjects is changing, like a host that is down during a DPU's reboot."""
@@ -76,6 +79,10 @@ class _Evaluator:
         self._infra, self._tenant, self._mapping, self._findings = infra, tenant, mapping, findings
         self._applied, self._daemon_set = conditions.get("MachineConfigApplied"), conditions.get("OvnKubeReady")
         self._hosts = Hosts(tenant, mapping, infra.now)
+        self._host_ovnkubes = HostOvnKubes(tenant, infra.now)
+        self._live_daemon_set = infra.live.get(daemon_set_ref(infra.namespace), {})
+        with_label = map(tenant.seen, (TenantKey.NODE_DAEMON_SET, TenantKey.DPU_HOST_DAEMON_SET))
+        self._mapping_inputs_read = all(each.settled for each in (infra.env_overrides, *with_label))
         self._waits = {wait.dpu: wait for wait in waits}
         self._pods = {text_at(pod, "spec", "nodeName"): pod for pod in infra.pods}
         self._common = {fact.subject: fact for fact in findings.common}
@@ -89,6 +96,7 @@ class _Evaluator:
         dpu = name_of(node)
         host = self._hosts.name(dpu)
         drain = self._findings.drains.get(dpu) or self._common.get(Subject.DRAIN)
+        host_node, host_fact, pod = self._hosts.node(host), self._hosts.fact(host), self._pods.get(dpu)
         facts = (
             self._node(node),
             mapping_facts.evaluate(node, self._mapping, self._findings.mapping.get(dpu)),
@@ -97,11 +105,25 @@ class _Evaluator:
             self._common.get(Subject.KUBECONFIG),
             self._ovnkube(dpu),
             self._lease(dpu, host),
-            self._hosts.fact(host),
+            self._host_ovnkubes.fact(host_node, pod) if self._hosts.uses_dpu(host) else None,
+            host_fact,
             drain,
             self._findings.pods.get(dpu) or self._without_function.get(host) or self._common.get(Subject.PODS),
         )
-        return Health(dpu, host, tuple(_with_consequences(filter(None, facts))))
+        seen = evidence.Observed(
+            now=self._infra.now,
+            operator_active=self._findings.current,
+            mapping_inputs_read=self._mapping_inputs_read,
+            dpu=node,
+            daemon_set=self._live_daemon_set,
+            pod=pod or {},
+            lease=self._tenant.leases.get(host, {}),
+            host=host_node,
+            host_ovnkube_ready=self._host_ovnkubes.is_ready(host),
+        )
+        own_network = host_fact.reason == Reason.WAITING_FOR_HAND_OVER
+        proven = evidence.required(filter(None, facts), seen, own_network=own_network)
+        return Health(dpu, host, tuple(_with_consequences(proven)))
 
     def without_dpu(self, host: str) -> Health:
         return Health("", host, (without_dpu_fact(host), self._hosts.fact(host)))
@@ -134,7 +156,13 @@ class _Evaluator:
 
     def _agent(self, node: Obj) -> Fact:
         dpu = name_of(node)
-        reason, message = host_state(node, self._config_hash)
+        reason, message = host_state(node, self._config_hash, self._infra.now)
+        if reason is Reason.AGENT_SILENT:
+            # No agent reports while its DPU reboots, and it takes a moment to start afterwards.
+            deadline = ready_deadline(node, REPORT_MAX_AGE if is_ready(node) else GRACE_PERIOD)
+            if deadline and self._infra.now < deadline:
+                message = f"{dpu}: {message}. {HOST_REMEDIES[Reason.STALE_REPORT]}"
+                return Fact(Subject.AGENT, State.CHANGING, message, Reason.STALE_REPORT, deadline=deadline)
         if reason is Reason.READY and (report := report_on(node)) and report.warning:
             return Fact(Subject.AGENT, State.HEALTHY, f"{dpu}: {message}.", reason, warning=True)
         if reason is Reason.READY:
@@ -153,6 +181,8 @@ class _Evaluator:
             return Fact(subject, State.UNKNOWN, "The pods could not be read.", Reason.NOT_OBSERVED_YET)
         if pod is None:
             why = self._daemon_set if self._daemon_set and self._daemon_set.status is Truth.FALSE else None
+            if why and why.reason.course is Course.PLANNED:
+                why = None  # that other DPUs wait for a hand-over explains no missing pod
             message = f"{dpu} has no ovnkube-node pod. {why.message if why else ''}".strip()
             fact = _of_whole_pool(subject, message, Reason.NO_POD, why.reason.course if why else Course.SLOW)
             return fact._replace(remedy=f"See `kubectl describe ds -n {quoted(namespace)} ovnkube-node`.")
@@ -170,7 +200,7 @@ class _Evaluator:
         unused = self._hosts.awaits_hand_over(dpu) or self._hosts.transition(host)
         lease = None if unused else self._tenant.leases.get(host)
         if lease is None:
-            message = "This host has no Lease, which is normal before release 4.22 and before its hand-over."
+            message = "No Lease of this host was found. It has none before its hand-over, or with an older ovnkube."
             if self._tenant.link.state is not LinkState.UP:
                 message = "The tenant's Leases can't be read."
             return Fact(Subject.LEASE, State.UNKNOWN, message, optional=True)

@@ -14,6 +14,7 @@ from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import has_ended, is_terminating
 from dpu_operator.plan.pods import rollout, waiting
+from dpu_operator.plan.reports import REPORT_CHECK_AGE, is_recent
 
 
 class Traits(NamedTuple):
@@ -57,6 +58,8 @@ def _at_rest(situation: Situation, records: Sequence[Health]) -> Iterator[tuple[
         own = pods.get(record.dpu, ())
         if record.dpu in busy or len(own) != 1 or name_of(own[0]) not in steady or record.host not in hosts:
             continue
+        if not is_recent(node, infra.now, REPORT_CHECK_AGE):
+            continue  # it may fall silent before the next full plan
         if _is_in_use(node) and not cases.drain_signal(node) and all(map(_is_quiet, record.facts)):
             yield node, own[0]
 

@@ -100,6 +100,11 @@ def describe_expired_lease(lease: Obj | None, target: str, now: dt.datetime) -> 
     return f"; its lease expired at {ended.astimezone(dt.UTC):%H:%M:%S} UTC, so {target} is NotReady in the tenant"
 
 
+def is_renewed(lease: Obj | None, now: dt.datetime) -> bool:
+    ended = _lease_end(lease)
+    return ended is not None and now < ended
+
+
 def _duration(lease: Obj | None) -> dt.timedelta | None:
     seconds = dig(lease, "spec", "leaseDurationSeconds")
     return dt.timedelta(seconds=seconds) if isinstance(seconds, int) and abs(seconds) <= LEASE_DURATION_LIMIT else None

@@ -59,7 +59,7 @@ def test_metrics_match_the_plan():
     found, name = scrape_plan(plan), "tenant-1/cluster"
     assert found["condition"] == {(name, c.type, str(c.status), c.reason): 1 for c in plan.conditions}
     assert found["credential_expiry_timestamp_seconds"] == {(name, "tenant-kubeconfig"): end.timestamp()}
-    assert found["dpus"] == {(name, "Ready"): 3}
+    assert found["dpus"] == {(name, "Ready"): 2, (name, "AgentSilent"): 1}
     assert (found["dpus_mapped"], found["dpus_serving"]) == ({(name,): 2}, {(name,): 3})
     assert found["dpu_unwell"] == {(name, "dpu-0", "NotMapped"): 1}
     assert found["dpus_unwell"] == {(name,): 1}
@@ -114,12 +114,14 @@ def test_card_metrics_match_the_report():
         "dpu_firmware_info": {(*dpu, RUNNING, UPDATE): 1},
         "dpu_health_reporter_error": {(*dpu, FUNCTION, "fw_fatal"): 1},
         "dpu_health_errors_total": {(*dpu, FUNCTION): 1},
+        "dpu_firmware_errors_total": {(*dpu, FUNCTION): 0},
         "dpu_flows": {dpu: 40},
         "dpu_flows_offloaded": {dpu: 36},
     }
     assert scrape_card(node_with(card(flows=None), NOW)) == {
         "dpu_uplink_up": {dpu: 1},
         "dpu_firmware_info": {(*dpu, RUNNING, RUNNING): 1},
+        "dpu_firmware_errors_total": {(*dpu, FUNCTION): 0},
         "dpu_health_errors_total": {(*dpu, FUNCTION): 0},
     }
 

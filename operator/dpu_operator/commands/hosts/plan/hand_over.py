@@ -63,7 +63,8 @@ def failure_record(host: HostState, checks: str) -> Obj:
 
 
 def _agent_state(dpu: ServingDpu) -> tuple[Reason, str]:
-    return host_state(dpu.node, HostConfig.from_spec(dpu.infra.spec.get("hostConfig") or {}).config_hash())
+    config_hash = HostConfig.from_spec(dpu.infra.spec.get("hostConfig") or {}).config_hash()
+    return host_state(dpu.node, config_hash, dpu.infra.now)
 
 
 def pending_change(dpu: ServingDpu) -> str:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from dpu_operator.commands.status.plan.releases import releases
-from dpu_operator.commands.status.plan.trouble import Trouble, troubles
+from dpu_operator.commands.status.plan.trouble import Trouble, independent_troubles, troubles, unread
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, name_of, text_at
@@ -16,6 +16,7 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.conditions import host_drain_proceeds, host_pods_connected
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health import findings, records
+from dpu_operator.plan.health.causes import independent
 from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
@@ -35,19 +36,21 @@ class Tenant:
     records: tuple[Health, ...]
     releases: Mapping[str, str] = field(default_factory=dict)
     """The release that each DPU runs, which may be older than that of the DaemonSet."""
-    nodes: frozenset[str] = frozenset()
-    """The names of all nodes in the tenant cluster."""
+    nodes: Mapping[str, bool] = field(default_factory=dict)
+    """Whether each node of the tenant cluster is Ready."""
 
     @property
     def dpus(self) -> list[Health]:
         return [record for record in self.records if record.dpu]
 
-    def first_cause(self, record: Health) -> Fact | Trouble | None:
-        """Return why a DPU does not serve its host. A problem that keeps the whole tenant from working comes first."""
-        shared = next((trouble for trouble in self.troubles if not trouble.of_single_dpus), None)
-        own = record.cause
-        at_fault = own is not None and own.state in (State.UNHEALTHY, State.CHANGING)
-        return shared if shared and (shared.comes_first or not at_fault) else own
+    def causes(self, record: Health) -> list[Fact | Trouble]:
+        """Return the independent reasons why a DPU does not serve its host. Those of the whole tenant come first."""
+        shared = [trouble for trouble in self.troubles if not trouble.of_single_dpus]
+        first = independent_troubles(shared) if shared and shared[0].comes_first else []
+        if shared and record.state not in (State.UNHEALTHY, State.CHANGING):
+            return [*(first or shared[:1])]
+        own = independent(record)
+        return [*first, *(fact for fact in own if all(fact.reason != trouble.reason for trouble in first))]
 
 
 def observe(infra: InfraCluster, tenant: TenantCluster) -> Tenant:
@@ -59,14 +62,10 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> Tenant:
     conditions = [Condition.from_status(each) for each in infra.conditions]
     published = map_at(infra.config, "status", "findings")
     known = findings.read(published) if published else findings.Findings(common=tuple(_unpublished(conditions)))
+    known = dataclasses.replace(known, current=infra.operator_running is True)
     health = records.evaluate(infra, tenant, mapping=mapping, waits=waits, conditions=conditions, findings=known)
-    return Tenant(infra.owner, troubles(infra), health, releases(infra), frozenset(map(name_of, tenant.nodes)))
-
-
-def known_names(infra: InfraCluster) -> Iterator[tuple[str, str, str]]:
-    """Return the names of the resource, each DPU and its host, as far as they are known without reading the tenant."""
-    for dpu, assignment in assignments(infra.live.get(node_env_ref(infra.namespace))).items():
-        yield infra.owner, dpu, assignment.tenant_node
+    nodes = {name_of(node): is_ready(node) for node in tenant.nodes}
+    return Tenant(infra.owner, (*unread(infra), *troubles(infra)), health, releases(infra), nodes)
 
 
 def _unpublished(conditions: list[Condition]) -> Iterator[Fact]:
@@ -101,7 +100,7 @@ LINK_STATES = {State.HEALTHY: "ok", State.UNKNOWN: "unknown"}
 def as_data(tenant: Tenant, record: Health, *, with_cause: bool = False) -> dict[str, Any]:
     """Return a record as `status`, `explain` and `gather` print it in JSON."""
     cause = record.cause
-    data = {
+    data: dict[str, Any] = {
         "tenant": tenant.name,
         "dpu": record.dpu,
         "host": record.host,
@@ -117,8 +116,8 @@ def as_data(tenant: Tenant, record: Health, *, with_cause: bool = False) -> dict
         ],
     }
     if with_cause:
-        first = tenant.first_cause(record)
-        data["cause"] = _details(first) if first else None
+        causes = [_details(cause) for cause in tenant.causes(record)]
+        data |= {"cause": causes[0] if causes else None, "causes": causes}
     return data
 
 
@@ -132,7 +131,12 @@ def _details(fact: Fact | Trouble) -> dict[str, Any]:
     }
 
 
+def is_transition(cause: Fact | Trouble) -> bool:
+    """Return whether this is a hand-over or take-back that has not taken too long yet."""
+    return cause.reason == Reason.HAND_OVER_INCOMPLETE and cause.state is State.CHANGING
+
+
 def in_words(reason: str) -> str:
     """Return a reason as words: `WaitingForHost` becomes "waiting for host"."""
     parts = re.findall(r"[A-Z]+(?![a-z])|[A-Z][a-z]+", str(reason).replace("OvnKube", "Ovnkube").replace("Dpu", "DPU"))
-    return " ".join(part if part.isupper() else part.lower() for part in parts)
+    return " ".join(part if part.isupper() else part.lower() for part in parts).replace("hand over", "hand-over")

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
-from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.health import State
 from dpu_operator.model.planned import Condition
@@ -26,11 +26,11 @@ _OF_SINGLE_DPUS = frozenset({
     Reason.DPU_LABEL_MISSING, Reason.DPU_LABEL_VALUE, Reason.NODE_VARIABLE_UNKNOWN, Reason.NODE_VARIABLE_REFUSED,
     Reason.INFRA_OVNKUBE_ON_DPU,
     Reason.NOT_REPORTED, Reason.STALE_REPORT, Reason.PROGRESSING, Reason.BLOCKED, Reason.REBOOT_REQUIRED,
-    Reason.DEGRADED,
+    Reason.DEGRADED, Reason.AGENT_SILENT,
     Reason.GATE_MISSING, Reason.EVICTION_REFUSED, Reason.OTHER_HOSTS_AWAY, Reason.HOST_DRAINING, Reason.HOST_DRAINED,
     Reason.HOST_NOT_EMPTY, Reason.NETWORK_LOST, Reason.NO_VIRTUAL_FUNCTION, Reason.RECREATING_PODS,
     Reason.WAITING_FOR_DPU, Reason.HOST_WITHOUT_DPU, Reason.HAND_OVER_INCOMPLETE, Reason.HOST_NOT_READY,
-    Reason.LEASE_ENDED, Reason.VERIFICATION_FAILED,
+    Reason.LEASE_ENDED, Reason.VERIFICATION_FAILED, Reason.HOST_OVNKUBE_NOT_READY,
 })  # fmt: skip
 """Reasons that affect only some DPUs. The record of each DPU shows whether it is one of them."""
 
@@ -74,6 +74,25 @@ def troubles(infra: InfraCluster) -> tuple[Trouble, ...]:
         if (reason := text_at(each, "reason")) in (Reason.HOST_DRAINING, Reason.HOST_DRAINED)
     ]
     return tuple(sorted(found, key=lambda trouble: trouble.state is State.WAITING))
+
+
+def unread(infra: InfraCluster) -> tuple[Trouble, ...]:
+    """Return a problem if the pool could not be read, because it would look like one without DPUs."""
+    reported = any(text_at(each, "reason") == Reason.FORBIDDEN for each in infra.conditions)
+    if infra.pool.visibility is not Visibility.FORBIDDEN or reported:
+        return ()
+    message = "This account may not list MachineConfigPools, so the DPUs are not known. Use an administrator's."
+    return (Trouble(Reason.EVIDENCE_MISSING, message),)
+
+
+def independent_troubles(found: Sequence[Trouble]) -> list[Trouble]:
+    """Return the first lasting problem of each part: the operator, its writes, the pool, and the tenant."""
+    first: dict[str, Trouble] = {}
+    for trouble in (each for each in found if each.comes_first):
+        part = trouble.condition if trouble.condition in ("", "Degraded", "MachineConfigApplied") else "tenant"
+        if not (first and known_reason(trouble.reason).course is Course.IDLE):
+            first.setdefault(part, trouble)
+    return list(first.values())
 
 
 def by_conditions(written: Sequence[Obj], now: dt.datetime) -> tuple[Trouble, ...]:

@@ -6,7 +6,6 @@ import pytest
 
 from dpu_operator.commands.check.plan.prerequisites import CheckState
 from dpu_operator.commands.check.prerequisites import _operator_status
-from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.commands.gather.page.causes import causes
 from dpu_operator.commands.status.explain import text
 from dpu_operator.commands.status.plan.tenant import observe
@@ -41,7 +40,7 @@ def test_all_commands_report_the_same_cause(number):
     word = seen.config["status"]["state"].split()[0]
     assert word == ("TenantUnreachable" if trouble.reason == "Unreachable" else trouble.reason)
     assert causes(summaries.seen(seen))[0].reason == trouble.reason
-    (line,) = _operator_status(infra, Installed())
+    (line,) = _operator_status(infra)
     assert line.message.startswith(trouble.message)
     assert line.state is (CheckState.UNKNOWN if trouble.moves else CheckState.MISSING)
     for lines in explained(seen):
@@ -53,7 +52,7 @@ def test_all_commands_report_the_same_cause(number):
 def test_healthy_world_has_no_trouble():
     seen = world()
     assert troubles(seen.infra()) == ()
-    assert _operator_status(seen.infra(), Installed())[0].state is CheckState.OK
+    assert _operator_status(seen.infra())[0].state is CheckState.OK
     assert all(lines[-1] == "Nothing is broken." for lines in explained(seen))
 
 
@@ -64,7 +63,8 @@ def test_missing_operator_is_always_the_first_cause():
     seen.infra_changes["operator_running"] = False
     found = troubles(seen.infra())
     assert [each.reason for each in found[:2]] == ["NoOperator", "Unreachable"]
-    assert explained(seen)[0][-1].startswith("First cause: No operator is running")
+    assert explained(seen)[0][-3].startswith("First cause: No operator is running")
+    assert explained(seen)[0][-1].startswith("Another cause: The API server")
 
 
 def test_failures_are_reported_before_warnings():

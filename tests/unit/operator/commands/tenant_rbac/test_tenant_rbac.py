@@ -63,7 +63,9 @@ def wanted(keys):
     itself = {("rbac.authorization.k8s.io", "rolebindings", "dpu-operator", verb) for verb in ("list", "watch")}
     features = {("k8s.cni.cncf.io", "network-attachment-definitions", "*", verb) for verb in ("list", "watch")}
     features |= {("", "namespaces", "*", "list")}
-    return named | nodes | itself | features | {("coordination.k8s.io", "leases", "*", "get")}
+    return (
+        named | nodes | itself | features | {("coordination.k8s.io", "leases", "*", verb) for verb in ("get", "list")}
+    )
 
 
 def watched_objects(tenant):

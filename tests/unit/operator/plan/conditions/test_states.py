@@ -225,7 +225,7 @@ MAPPED = {
 
 
 def reporting(name, state=State.READY, boot="", config_hash=HASH, message="Done."):
-    report = NodeReport(state, message, config_hash, boot or f"boot-{name}")
+    report = NodeReport(state, message, config_hash, boot or f"boot-{name}", NOW)
     return node(name, **report.to_annotations())
 
 

@@ -270,6 +270,8 @@ def test_report_is_reread_before_it_counts_as_stale():
 
 def test_plan_wakes_when_time_will_change_a_condition():
     world = healthy()
+    for ref in world.nodes():
+        world.edit(ref, lambda node: node["metadata"]["annotations"].pop("dpu.openshift.io/agent-time"))
     assert world.plan().wake_at is None
     end = NOW + dt.timedelta(days=60)
     world.tenant = dataclasses.replace(

@@ -5,12 +5,14 @@ import datetime as dt
 
 from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.kinds import NODE
-from dpu_operator.model.clusters import DrainPermissions, Visibility
+from dpu_operator.model.clusters import DrainPermissions, TenantKey, Visibility
 from dpu_operator.model.fields import is_ready
 from dpu_operator.model.objects import Ref
+from dpu_operator.observe.scope import host_ovnkube_pod
 from dpu_operator.plan.maintenance.cases import HELD_FOR
+from dpu_shared import node_report
 from dpu_shared.node_report import State as Agent
-from tests.unit.operator.plan.partial.simulation import merged
+from tests.unit.operator.plan.partial.simulation import merged, note
 from tests.unit.operator.worlds import NAMESPACE, NOW, healthy
 from tools.lab.cluster import mco_rules
 
@@ -35,6 +37,7 @@ def world():
     made.infra_changes |= {
         "pods": tuple(pod(ref.name) for ref in made.nodes()),
         "pods_visibility": Visibility.PRESENT,
+        "operator_running": True,
     }
     return made
 
@@ -62,6 +65,20 @@ def degraded(seen):
 
 def agent_blocked(seen):
     seen.agents(Agent.BLOCKED, "The eswitch is in use.")
+
+
+def agent_silent(seen, minutes=60):
+    patch_dpu(seen, note(node_report.TIME, (NOW - dt.timedelta(minutes=minutes)).isoformat()))
+
+
+def host_ovnkube_crashes(seen, minutes=60, restarts=1):
+    """The tenant's DaemonSet counts an unready pod, and its pods have been read."""
+    seen.edit_tenant(TenantKey.DPU_HOST_DAEMON_SET, lambda daemon_set: daemon_set["status"].update(numberReady=2))
+    exited = {"terminated": {"exitCode": 1, "message": "F0520 11:00:00 no such device"}}
+    container = {"name": "ovnkube-controller", "ready": False, "restartCount": restarts, "lastState": exited}
+    first, *others = (pod(f"dpu-host-{number}") for number in range(3))
+    first = merged(first, merged(not_ready_for(minutes), {"status": {"containerStatuses": [container]}}))
+    seen.tenant = dataclasses.replace(seen.tenant, host_ovnkube_pods=tuple(map(host_ovnkube_pod, (first, *others))))
 
 
 def no_pod(seen):
@@ -130,7 +147,7 @@ def drained(seen):
 def command_view(infra, tenant):
     """Commands do not read the hosts' pods, and do not know the results of the operator's requests."""
     return observe(
-        infra,
+        dataclasses.replace(infra, operator_running=True),
         dataclasses.replace(tenant, host_pods={}, workloads={}, refusals={}, drain_permissions=DrainPermissions()),
     )
 

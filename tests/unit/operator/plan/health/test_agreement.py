@@ -10,11 +10,11 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from dpu_operator.commands.check.plan.prerequisites import CheckState
 from dpu_operator.commands.check.prerequisites import _operator_status
-from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.commands.gather.gather import health_summary
 from dpu_operator.commands.gather.page import causes
 from dpu_operator.commands.status import explain, status
 from dpu_operator.commands.status.plan.tenant import as_data
+from dpu_operator.model.clusters import LinkState
 from dpu_operator.model.health import State, Subject
 from dpu_operator.plan import compose
 from dpu_operator.plan.layout import build_layout
@@ -22,6 +22,7 @@ from dpu_operator.reasons import Reason
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_operator.report.status import build_status
 from tests.unit.operator.plan.health.faults import command_view
+from tests.unit.operator.plan.health.servers import read_by_commands
 from tests.unit.operator.plan.partial.simulation import GLOBAL_CHANGES, SETUPS, SINGLE_DPU_CHANGES, SimulatedClusters
 from tests.unit.operator.worlds import TREE
 
@@ -29,7 +30,7 @@ DPUS = 12
 CONDITIONS = {"NodesMapped": Subject.MAPPING, "HostsConfigured": Subject.AGENT, "OvnKubeReady": Subject.OVNKUBE}
 EVENTS = SINGLE_DPU_CHANGES | GLOBAL_CHANGES | {
     "pods are cut off": lambda clusters, n: (clusters.reboots(n), SINGLE_DPU_CHANGES["host has a pod"](clusters, n)),
-    "time passes": lambda clusters, _: clusters.in_infra(now=clusters.infra.now + dt.timedelta(minutes=40)),
+    "time passes": lambda clusters, _: clusters.wait(dt.timedelta(minutes=40)),
 }  # fmt: skip
 
 
@@ -72,14 +73,17 @@ def test_all_outputs_agree(seed):
     clusters = random_fleet(seed)
     plan, records = reconcile(clusters)
     infra, seen = clusters.observe()
-    written, tenant = infra.config["status"], command_view(infra, seen)
+    written, (tenant, checked) = infra.config["status"], read_by_commands(infra, seen)
     unhealthy = {record.dpu for record in records if record.needs_administrator and record.dpu}
     lost = {record.host for record in records if not record.dpu}
 
     def outcomes(found):
         return [(each.dpu, each.host, each.state, each.cause and each.cause.reason) for each in found]
 
-    assert outcomes(tenant.records) == outcomes(records)
+    if seen.link.state is LinkState.UP:
+        assert outcomes(tenant.records) == outcomes(records)
+    else:  # the operator remembers the tenant's objects, and a command has never seen them
+        assert [each.state for each in tenant.records] == [each.state for each in records]
     assert set(written["dpus"]["unwell"]) == labels_in_metrics(plan, infra.now, "dpu_unwell", "dpu") == unhealthy
     assert labels_in_metrics(plan, infra.now, "host_without_dpu", "host") == lost
     warned = {note.node for note in plan.node_notes if note.warning}
@@ -98,7 +102,7 @@ def test_all_outputs_agree(seed):
     if unhealthy or lost:
         assert next(each for each in plan.conditions if each.type == "Degraded").status == "True"
         assert written["state"] != "Ready"
-        assert _operator_status(infra, Installed())[0].state is CheckState.MISSING
+        assert _operator_status(checked)[0].state is CheckState.MISSING
         assert not status.is_healthy(tenant)
 
     summary = health_summary([infra.config], [tenant])

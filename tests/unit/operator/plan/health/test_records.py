@@ -7,7 +7,7 @@ import json
 import pytest
 
 from dpu_operator.commands.status.explain import text
-from dpu_operator.commands.status.plan.tenant import as_data, in_words, observe
+from dpu_operator.commands.status.plan.tenant import as_data, in_words
 from dpu_operator.commands.status.status import is_healthy
 from dpu_operator.kinds import NODE
 from dpu_operator.model.clusters import DpuPermissions, LinkState, Visibility
@@ -98,7 +98,7 @@ def test_host_has_a_grace_period(minutes, reason):
     seen = world()
     patch_host(seen, faults.not_ready_for(minutes))
     assert degraded(seen) == reason
-    assert seen.plan().wake_at == (None if reason else NOW + dt.timedelta(minutes=1))
+    assert seen.plan().wake_at == NOW + dt.timedelta(minutes=4 if reason else 1)
 
 
 def test_drain_belongs_to_its_dpu():
@@ -283,7 +283,8 @@ def test_interrupted_transition_names_the_command(mark, option, minutes, reason)
     patch_host(seen, mark | faults.not_ready_for(minutes))
     tenant = observed(seen)
     lines = "\n".join(text(tenant, tenant.records[0]))
-    assert f"First cause: Node {HOST} is half way through its {option[2:]}, and has no network." in lines
+    label = "First cause" if reason else "In progress"
+    assert f"{label}: Node {HOST} is half way through its {option[2:]}, and has no network." in lines
     assert f"{option} {HOST}` again" in lines
     assert degraded(seen) == reason
 
@@ -352,7 +353,7 @@ def test_status_of_an_earlier_release_is_understood(status, reason, state):
     seen = world()
     del seen.config["status"]["findings"]
     seen.config["status"]["conditions"].append({"type": "HostPodsConnected", "status": status, "reason": reason})
-    assert {each.state for each in observe(seen.infra(), seen.tenant).records} == {state}
+    assert {each.state for each in faults.command_view(seen.infra(), seen.tenant).records} == {state}
 
 
 def test_data_is_the_same_in_json_and_yaml():

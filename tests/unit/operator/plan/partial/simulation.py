@@ -18,6 +18,7 @@ from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
+from dpu_operator.plan.reports import is_recent
 from dpu_shared import node_report
 from tests.unit.operator.worlds import IMAGE, OPERAND, TREE
 from tools.bench.worlds import worlds
@@ -157,6 +158,13 @@ class SimulatedClusters:
     def runs(self, number, configuration):
         marks = {mco_rules.CURRENT: configuration, mco_rules.DESIRED: configuration, mco_rules.STATE: "Done"}
         self.dpu(number, at("metadata annotations", marks))
+
+    def wait(self, span):
+        """Let time pass, during which the agents that were not silent keep reporting."""
+        live = [name for name, node in self.nodes.items() if is_recent(node, self.infra.now)]
+        self.in_infra(now=self.infra.now + span)
+        for name in live:
+            self._patch(name, note(node_report.TIME, self.infra.now.isoformat()))
 
     def reboots(self, number):
         self.dpu(number, note(node_report.BOOT_ID, "next") | at("status nodeInfo bootID", "next"))

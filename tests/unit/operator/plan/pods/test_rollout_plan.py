@@ -130,14 +130,12 @@ def test_failure_unrelated_to_a_rollout_changes_nothing():
     assert world.condition("OvnKubeReady").reason == "SomePodsNotReady"
 
 
-def test_leases_are_read_only_if_the_release_has_them():
+def test_leases_of_unready_dpus_are_read_in_any_release():
     world = healthy()
     world.infra_changes |= {
         "pods": (pod("dpu-1", age=5), pod("dpu-2", age=5, ready=True)),
         "pods_visibility": Visibility.PRESENT,
     }
-    assert world.plan().wanted_leases == ()
-    set_release(world, "4.22.1")
     assert world.plan().wanted_leases == ("dpu-host-1",)
     world.infra_changes["pods"] = ()
     assert world.plan().wanted_leases == ()

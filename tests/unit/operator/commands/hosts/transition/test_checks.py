@@ -1,5 +1,6 @@
 """Everything that can be checked while the host still has its network is checked before any change."""
 
+import datetime as dt
 import json
 
 import pytest
@@ -136,6 +137,7 @@ FAILURES = {
     "no resource": (lambda w: w.infra.remove(CONFIG), "is not in the infra cluster"),
     "resource deleted": (lambda w: set_condition(w, "MachineConfigApplied", reason="Removing"), "is being deleted"),
     "not synced": (lambda w: set_condition(w, "TenantObjectsSynced", message="IPv6."), "is False. IPv6."),
+    "agent silent": (lambda w: w.report(time=dt.datetime(2026, 1, 1, tzinfo=dt.UTC)), "its agent has not reported for"),
     "agent not ready": (lambda w: w.report(state=State.REBOOT_REQUIRED), "is not ready for its host"),
     "DPU cordoned": (
         lambda w: w.infra.patch_now(Ref(NODE, None, DPU), {"spec": {"unschedulable": True}}),

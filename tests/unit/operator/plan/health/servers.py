@@ -1,0 +1,59 @@
+"""Serves a simulation's objects from API servers, so that the commands read them with their own code."""
+
+import asyncio
+from unittest import mock
+
+from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.status import fleet
+from dpu_operator.commands.status.plan.tenant import observe
+from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL
+from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.kube.leader import PLACE
+from dpu_operator.model.clusters import LinkState
+from tests.unit.operator.plan.partial.simulation import merged
+from tests.unit.operator.server import ApiServer
+from tests.unit.operator.stage import kubeconfig, kubeconfig_secret
+
+
+def read_by_commands(infra, tenant):
+    """Return what `status`, `explain` and `gather` make of both clusters, and the snapshot of `check`."""
+    server = _infra_server(infra)
+
+    async def read():
+        (both,) = await fleet.observe(server, now=infra.now)
+        return observe(*both), await snapshot.infra_cluster(server, infra.config, now=infra.now)
+
+    with mock.patch.object(fleet, "Cluster", return_value=_tenant_server(tenant)):
+        return asyncio.run(read())
+
+
+def _typed(kind, objects, **metadata):
+    return [merged({"apiVersion": "v1", "kind": kind, "metadata": metadata}, obj) for obj in objects]
+
+
+def _infra_server(infra):
+    lease = {
+        "apiVersion": PLACE.kind.api_version,
+        "kind": "Lease",
+        "metadata": {"name": PLACE.name, "namespace": PLACE.namespace},
+        "spec": {"holderIdentity": "operators/pod/1", "renewTime": infra.now.isoformat()},
+    }
+    overrides = filter(None, [infra.env_overrides.object])
+    server = ApiServer([
+        infra.config, infra.pool.object, lease, *infra.live.values(), *infra.nodes,
+        kubeconfig_secret(kubeconfig("https://tenant.example:6443")),
+        *_typed("Pod", infra.pods, namespace=infra.namespace, labels={"app": "ovnkube-node"}),
+        *_typed("ConfigMap", overrides, namespace=infra.namespace, name="env-overrides"),
+    ])  # fmt: skip
+    if infra.delivery != MACHINE_CONFIG:
+        server.refuse = lambda _, ref: ApiError(404, "NotFound", "") if ref.kind == MACHINE_CONFIG_POOL else None
+    return server
+
+
+def _tenant_server(tenant):
+    starting = (merged(pod, {"status": {"phase": "Pending"}}) for pod in tenant.starting_pods)
+    named = (seen.object for seen in tenant.objects.values() if seen.object)
+    server = ApiServer([*named, *tenant.nodes, *_typed("Pod", starting)])
+    if tenant.link.state is not LinkState.UP:
+        server.cut(Unreachable(tenant.link.message, sent=False))
+    return server
