@@ -1,5 +1,6 @@
 """A real Prometheus that scrapes the running operator and evaluates the chart's alerts."""
 
+import copy
 import time
 
 from tests.unit.test_monitoring import RULES
@@ -31,10 +32,18 @@ def address(stage):
     return stage.options[stage.options.index("--metrics") + 1]
 
 
-def monitored(stage, folder):
-    """Return a context manager that runs the Prometheus."""
-    ca = stage.lab.infra.authority.cert
-    return scraping(address(stage), folder, ca=ca, token=reader(stage).token(), rules=RULES["spec"])
+def monitored(stage, folder, *, faster=1):
+    """Return a context manager that runs the Prometheus. With `faster`, each alert fires that many times sooner."""
+    ca, rules = stage.lab.infra.authority.cert, copy.deepcopy(RULES["spec"])
+    for rule in (rule for group in rules["groups"] for rule in group["rules"]):
+        rule["for"] = f"{int(rule['for'][:-1]) * {'m': 60, 'h': 3600}[rule['for'][-1]] // faster}s"
+    return scraping(address(stage), folder, ca=ca, token=reader(stage).token(), rules=rules)
+
+
+def wait_until_quiet(prometheus, timeout=90):
+    """Wait until the operator is scraped, and no alert is firing or pending."""
+    wait_for_series(prometheus, "dpu_operator_info", {()}, timeout=timeout)
+    wait_for_series(prometheus, "ALERTS", set(), "alertname", timeout=timeout)
 
 
 def wait_for_series(prometheus, query, expected, *labels, timeout=60):
