@@ -1,5 +1,6 @@
 # `make help` lists the targets. Each one sets up what it needs.
 SHELL := /bin/bash
+.SHELLFLAGS := -o pipefail -c
 PY := .venv/bin/python
 SOURCES := operator agent shared tools
 .DEFAULT_GOAL := help

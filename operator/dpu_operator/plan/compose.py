@@ -11,6 +11,7 @@ from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, Condition, Delete, Problem, Step, TenantPlan, Truth
 from dpu_operator.model.prose import counted
 from dpu_operator.plan import drains
+from dpu_operator.plan.cluster_identity import tenant_id, verified
 from dpu_operator.plan.conditions import (
     machine_config_applied,
     ovnkube_ready,
@@ -37,7 +38,6 @@ from dpu_operator.plan.ovnkube.tenant_copies import copy_one, copy_ref, required
 from dpu_operator.plan.pods import pace, waiting
 from dpu_operator.plan.reports import REPORT_CHECK_AGE
 from dpu_operator.plan.tenant import token_renewal
-from dpu_operator.plan.tenant.cluster_identity import tenant_id, verified
 from dpu_operator.plan.tenant.topology import Detection, Topology
 from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig

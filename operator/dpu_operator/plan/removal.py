@@ -7,6 +7,7 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.planned import Condition, Delete, Step, TenantPlan, Truth
 from dpu_operator.plan import drains
+from dpu_operator.plan.cluster_identity import verified
 from dpu_operator.plan.compose import copy_step
 from dpu_operator.plan.conditions import (
     host_drain_proceeds,
@@ -22,7 +23,6 @@ from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.cases import held_for
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_problem, copy_ref, required
-from dpu_operator.plan.tenant.cluster_identity import verified
 from dpu_operator.plan.tenant.topology import detect
 from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig

@@ -27,7 +27,8 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, Ref, ref_of
 from dpu_operator.model.prose import counted, listed
-from dpu_operator.plan.tenant import cluster_identity, token_renewal
+from dpu_operator.plan import cluster_identity
+from dpu_operator.plan.tenant import token_renewal
 from dpu_shared import console
 from dpu_shared.errors import UserError
 

@@ -16,8 +16,8 @@ from dpu_operator.model.fields import full_name
 from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
 from dpu_operator.observe import credentials
 from dpu_operator.observe.once import find
+from dpu_operator.plan import cluster_identity
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
-from dpu_operator.plan.tenant import cluster_identity
 
 INFRA_PERMISSIONS = "manage namespaces, role bindings, Secrets and ovnkubeconfigs"
 TENANT_PERMISSIONS = "manage accounts and RBAC"

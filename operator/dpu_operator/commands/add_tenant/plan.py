@@ -15,9 +15,10 @@ from dpu_operator.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.objects import DPUS_ACCOUNT, OPERATOR_ACCOUNT, ref_of
+from dpu_operator.plan import cluster_identity
 from dpu_operator.plan.diff import differences
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_operator.plan.tenant import cluster_identity, node_identity
+from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared.errors import UserError
 

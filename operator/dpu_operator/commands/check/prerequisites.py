@@ -30,8 +30,8 @@ from dpu_operator.observe import credentials, networks, once
 from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches import dpu_permissions, drain_permissions
+from dpu_operator.plan.cluster_identity import verified
 from dpu_operator.plan.nodes import mac_addresses
-from dpu_operator.plan.tenant.cluster_identity import verified
 from dpu_operator.reasons import known_reason
 from dpu_operator.registry.access.sources import Sources
 from dpu_shared import console

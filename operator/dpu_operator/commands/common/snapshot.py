@@ -47,7 +47,7 @@ from dpu_operator.observe.scope import (
     operand_pod,
     tenant_node,
 )
-from dpu_operator.plan.tenant import cluster_identity
+from dpu_operator.plan import cluster_identity
 from dpu_shared.errors import UserError
 
 OPERATOR = "dpu-network-operator"

@@ -17,12 +17,12 @@ from dpu_operator.observe import credentials
 from dpu_operator.observe.clusters import Source
 from dpu_operator.observe.once import listed, seen
 from dpu_operator.observe.scope import HOST_OVNKUBE_SELECTOR, OPERAND_SELECTOR, host_ovnkube_pod, host_pod
+from dpu_operator.plan import cluster_identity
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health import host_ovnkube
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
-from dpu_operator.plan.tenant import cluster_identity
 from dpu_shared.errors import UserError
 
 TENANT_TIMEOUT = 5.0

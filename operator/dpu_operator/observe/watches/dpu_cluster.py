@@ -13,7 +13,7 @@ from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.certificates import token_key_id
 from dpu_operator.model.clusters import Credential, TenantKey
 from dpu_operator.observe.credentials import account_of
-from dpu_operator.plan.tenant.cluster_identity import cluster_id
+from dpu_operator.plan.cluster_identity import cluster_id
 
 
 @dataclass(frozen=True, slots=True)

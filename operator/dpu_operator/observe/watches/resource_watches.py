@@ -37,10 +37,10 @@ from dpu_operator.observe.watches.object_store import ObjectStore, Stores
 from dpu_operator.observe.watches.permission_check import PermissionCheck
 from dpu_operator.observe.watches.starting_pods import StartingPods
 from dpu_operator.observe.watches.tenant import ONLY_SHOWN, TenantWatches
+from dpu_operator.plan.cluster_identity import cluster_id, is_expected, recorded_id, tenant_id
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import kubeconfig_name
-from dpu_operator.plan.tenant.cluster_identity import cluster_id, is_expected, recorded_id, tenant_id
 from dpu_operator.registry.resolver import Resolver
 
 SYNC_TIMEOUT = 15.0

@@ -11,6 +11,7 @@ from dpu_operator.model.fields import condition, dig, labels_of, name_of, parse_
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.shell import quoted
+from dpu_operator.plan.cluster_identity import recorded_id, tenant_id
 from dpu_operator.plan.delivery.pool_state import machine_state, quotable
 from dpu_operator.plan.nodes.host_label import (
     FAILED_CHECKS,
@@ -25,7 +26,6 @@ from dpu_operator.plan.nodes.host_label import (
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
-from dpu_operator.plan.tenant.cluster_identity import recorded_id, tenant_id
 from dpu_operator.reasons import Reason
 
 HAND_OVER_TIMEOUT = dt.timedelta(minutes=30)

@@ -14,6 +14,7 @@ from dpu_operator.model.changes import Changes
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.planned import Counts, TenantPlan
 from dpu_operator.plan import compose
+from dpu_operator.plan.cluster_identity import verified
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery.conflict import conflict
 from dpu_operator.plan.delivery.machineconfig import Tree
@@ -21,7 +22,6 @@ from dpu_operator.plan.layout import Layout, build_layout, operand
 from dpu_operator.plan.partial import layout_inputs
 from dpu_operator.plan.partial.selection import Selection
 from dpu_operator.plan.pods import rollout, serving
-from dpu_operator.plan.tenant.cluster_identity import verified
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

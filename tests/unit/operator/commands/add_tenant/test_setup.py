@@ -8,7 +8,7 @@ from dpu_operator.commands.add_tenant import plan
 from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
-from dpu_operator.plan.tenant.cluster_identity import ACCEPT_ANNOTATION, tenant_id
+from dpu_operator.plan.cluster_identity import ACCEPT_ANNOTATION, tenant_id
 from dpu_shared.errors import UserError
 from tests.unit.operator.worlds import NAMESPACE, healthy
 from tools.lab.stage import config
