@@ -78,6 +78,8 @@ class Reconciler:
         self._deletion_plan: PlanFunction | None = None
         self._synced = False
         """Whether the watches have their first lists. Until then, each response is examined without a pause."""
+        self._throttled_for = 0.0
+        """As the last plan saw it. If the throttling has ended since, another plan must still report that."""
         self._failures = 0
         self._closed = False
 
@@ -177,10 +179,11 @@ class Reconciler:
     async def _plan_once(self) -> tuple[InfraCluster, TenantPlan]:
         infra = await self.watches.infra_cluster()
         infra = dataclasses.replace(infra, renewal_problems=self._tokens.problems(infra.live))
+        self._throttled_for = self._throttle.throttled_for
         tenant = dataclasses.replace(
             self.watches.tenant_cluster(),
             refusals=self._drains.refusals,
-            writes_throttled=bool(self._throttle.throttled_for),
+            writes_throttled=bool(self._throttled_for),
         )
         with self._controller.gaps.planning(self._throttle.charge_planning):
             if self._deletion_plan is not None:
@@ -200,7 +203,8 @@ class Reconciler:
 
     def _next_wakeup(self, plan: TenantPlan) -> float | None:
         """Return the seconds until time alone changes the plan, or None if it never does."""
-        delays = [delay for delay in (self.watches.suspended_for, self._throttle.throttled_for) if delay]
+        throttled_for = self._throttle.throttled_for or self._throttled_for
+        delays = [delay for delay in (self.watches.suspended_for, throttled_for) if delay]
         if moment := min(filter(None, (plan.wake_at, self._tokens.retry_at)), default=None):
             delays.append(max(1.0, (moment - self._controller.clock()).total_seconds()))
         return min(delays, default=None)

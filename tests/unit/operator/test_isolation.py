@@ -189,3 +189,20 @@ async def test_tenant_is_not_written_without_the_leaders_permit(monkeypatch):
         assert stage.tenant.writes == []
         active.set()
         await stage.until(lambda: stage.tenant.objects[Ref(NODE, None, "dpu-host-0")]["spec"].get("unschedulable"))
+
+
+async def test_suspension_that_ends_during_a_reconcile_is_lifted(monkeypatch):
+    monkeypatch.setattr(resource_watches, "SUSPENSION", 0.01)
+    async with opened(monkeypatch, options=SMALL) as stage:
+        await stage.start()
+        await stage.settled()
+        write = stage.session.status.write
+
+        async def slow_write(*arguments):
+            await write(*arguments)
+            await asyncio.sleep(2 * resource_watches.SUSPENSION)
+
+        monkeypatch.setattr(stage.session.status, "write", slow_write)
+        for each in large_nodes(GATEWAY_ANNOTATION):
+            stage.tenant.put(each)
+        await stage.until(lambda: len(stage.feeds) >= 6)

@@ -117,6 +117,8 @@ class ResourceWatches:
         self._violation = ""
         """How the current watches exceeded the tenant's budget. Cleared when `refresh` has closed them."""
         self._suspended_until = 0.0
+        self.suspended_for = 0.0
+        """The seconds that remained of a suspension at the last `refresh`. Another `refresh` must follow then."""
         self._leases = HealthLeases()
         self._starting_pods = StartingPods(functools.partial(on_tenant, None, None))
 
@@ -179,6 +181,7 @@ class ResourceWatches:
         self._credential = reading.credential
         if self._violation:
             await self._suspend()
+        self.suspended_for = max(0.0, self._suspended_until - self._time())
         if self.suspended_for and _same(reading.access, self._last_access):
             return
         tenant = self.tenant
@@ -205,17 +208,12 @@ class ResourceWatches:
         self._suspended_until = self._time() + SUSPENSION
 
     @property
-    def suspended_for(self) -> float:
-        """The seconds until a tenant that has exceeded its budget is read again, otherwise 0."""
-        return max(0.0, self._suspended_until - self._time())
-
-    @property
     def _tenant_namespace(self) -> str:
         return str(self.config["spec"].get("tenantNamespace", "openshift-ovn-kubernetes"))
 
     def _start_tenant(self, access: Access | None) -> None:
         if access:
-            self._last_access, self._suspended_until = access, 0.0
+            self._last_access, self._suspended_until, self.suspended_for = access, 0.0, 0.0
             client = self._controller.tenant_client(access, self._over_budget)
             self.tenant = TenantWatches(
                 access, client, namespace=self._tenant_namespace, on_change=self._tenant_changed
