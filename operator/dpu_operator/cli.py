@@ -10,6 +10,7 @@ from dpu_operator.commands.check import arguments as check
 from dpu_operator.commands.delete_all import arguments as delete_all
 from dpu_operator.commands.gather import arguments as gather
 from dpu_operator.commands.hosts import arguments as hosts
+from dpu_operator.commands.hosts import released as released_hosts
 from dpu_operator.commands.hosts.verify import arguments as verify
 from dpu_operator.commands.render import arguments as render
 from dpu_operator.commands.run import arguments as run
@@ -24,11 +25,11 @@ examples:
   dpu-operator render                                    render the built-in example tenant
   dpu-operator render --tenant DIR                       render a tenant from a folder of YAML files
   dpu-operator check -f config.yaml                      check the prerequisites in both clusters
-  dpu-operator check --kubeconfig tenant.kubeconfig      check a tenant kubeconfig's permissions and expiry
-  dpu-operator add-tenant -f config.yaml --kubeconfig admin   set up a tenant in both clusters, or renew its tokens
+  dpu-operator check --tenant-kubeconfig FILE            check a tenant kubeconfig's permissions and expiry
+  dpu-operator add-tenant -f FILE --tenant-context NAME  set up a tenant in both clusters, or renew its tokens
   dpu-operator tenant-rbac -f config.yaml                print the accounts and roles to create in the tenant
-  dpu-operator hosts -f config.yaml --kubeconfig admin   print the tenant objects that hosts with DPUs need
-  dpu-operator verify -f config.yaml --kubeconfig admin HOST  prove the network of a host with real traffic
+  dpu-operator hosts list --tenant-context NAME          show which hosts use their DPUs
+  dpu-operator verify HOST --tenant-context NAME         prove the network of a host with real traffic
   dpu-operator gather                                    collect support data from both clusters and the DPUs
   dpu-operator run                                       run the operator, with the pod's ServiceAccount
   dpu-operator delete-all                                delete every OVNKubeConfig before uninstalling
@@ -44,7 +45,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _command(argv: Sequence[str] | None) -> int:
-    arguments = _parser().parse_args(argv)
+    arguments = _parse(sys.argv[1:] if argv is None else argv)
     try:
         code: int = arguments.action(arguments)
     except UserError as error:
@@ -55,7 +56,12 @@ def _command(argv: Sequence[str] | None) -> int:
     return code
 
 
-def _parser() -> argparse.ArgumentParser:
+def _parse(argv: Sequence[str]) -> argparse.Namespace:
+    hidden = completion.NAMES_COMMAND in argv[:1]
+    return _parser(host_flags=released_hosts.is_used(argv), hidden=hidden).parse_args(argv)
+
+
+def _parser(*, host_flags: bool = False, hidden: bool = False) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="dpu-operator",
         description="Joins BlueField-2 DPUs of this infra cluster to the OVN-Kubernetes of tenant clusters.",
@@ -65,9 +71,12 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--version", action="version", version=f"dpu-operator {__version__}")
     parser.add_argument("--debug", action="store_true", help="show a traceback with an error")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
-    for command in (run, render, check, status, gather, add_tenant, tenant_rbac, hosts, verify, delete_all):
+    of_hosts = released_hosts if host_flags else hosts
+    for command in (run, render, check, status, gather, add_tenant, tenant_rbac, of_hosts, verify, delete_all):
         command.add(commands)
     completion.add(commands, parser)
+    if hidden:
+        status.add_names(commands)
     return parser
 
 

@@ -6,6 +6,8 @@ from typing import Any
 from dpu_shared import console
 
 SHELLS = ("bash", "zsh")
+NAMES_COMMAND = "__names"
+"""The hidden command that prints names to complete. Its arguments are their kind, and the words typed so far."""
 
 
 def add(commands: Any, parser: argparse.ArgumentParser) -> None:
@@ -24,6 +26,15 @@ examples:
     )
     command.add_argument("shell", choices=SHELLS, help="the shell to generate the script for")
     command.set_defaults(action=lambda arguments: _print(parser, arguments.shell), debug=False)
+
+
+def from_command(action: argparse.Action, program: str, kind: str) -> None:
+    """Complete an argument with the names that the program prints. They must contain nothing that a shell expands."""
+    function, command = f"_{program.replace('-', '_')}_{kind}", f"{program} {NAMES_COMMAND} {kind} --"
+    bash = f'compgen -W "$({command} "${{COMP_WORDS[@]}}" 2>/dev/null)" -- "$1"'
+    zsh = f"compadd -- $({command} ${{(z)LBUFFER}} 2>/dev/null)"
+    preamble = {"bash": f"{function}() {{ {bash}; }}", "zsh": f"{function}() {{ {zsh} }}"}
+    action.complete = {"bash": function, "zsh": function, "preamble": preamble}  # type: ignore[attr-defined]
 
 
 def _print(parser: argparse.ArgumentParser, shell: str) -> int:

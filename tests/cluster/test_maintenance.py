@@ -394,7 +394,7 @@ def test_deletion_drains_hosts_one_at_a_time(restore_labels):
             assert pods_on(stage, name) == []
             assert cordoned(stage, name)
             message = stage.conditions()["MachineConfigApplied"]["message"]
-            assert f"--take-back {name}`" in message
+            assert f"take-back --tenant-kubeconfig ADMIN {name}`" in message
             tenant.patch("v1/Node", name, {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
             helped.append(name)
             stage.process.kill()

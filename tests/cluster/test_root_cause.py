@@ -169,7 +169,10 @@ def test_host_without_dpu_is_named_everywhere(healthy_stage):
     label = {"metadata": {"labels": {"node-role.kubernetes.io/dpu-worker": None}}}
     healthy_stage.lab.infra.admin.patch("v1/Node", DPUS[2], label)
     root_cause.wait_for_cause(
-        healthy_stage, "dpu-host-2", "No DPU serves the tenant's node dpu-host-2", "--take-back dpu-host-2"
+        healthy_stage,
+        "dpu-host-2",
+        "No DPU serves the tenant's node dpu-host-2",
+        "take-back --tenant-kubeconfig ADMIN dpu-host-2",
     )
 
 

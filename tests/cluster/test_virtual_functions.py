@@ -225,3 +225,22 @@ def test_pod_network_daemon_set_needs_the_policy(admin, running_lab, capsys):
         admin.apply(policy)
         admin.delete("apps/v1/DaemonSet", "logs", OTHER)
     eventually(lambda: has_function(admitted(admin, OTHER, affinity=affinity("dpu-host-0"))), "the policy to be back")
+
+
+def test_verb_patches_a_workload_only_when_confirmed(admin, running_lab, capsys):
+    kind, labels = "apps/v1/Deployment", {"app": "shop"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "c", "image": "registry.example/a"}]}}
+    spec = {"replicas": 0, "selector": {"matchLabels": labels}, "template": template}
+    metadata = {"name": "verb", "namespace": OTHER}
+    before = admin.apply({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec})
+
+    def run(*options):
+        tenant = f"--tenant-kubeconfig={running_lab.tenant.admin_kubeconfig}"
+        code = cli.main(["hosts", "workload", f"{OTHER}/deployment/verb", tenant, *options])
+        return code, "openshift.io/podvf" in str(admin.get(kind, "verb", OTHER)["spec"])
+
+    assert (run("--dry-run"), run(), run("--yes")) == ((0, False), (1, False), (0, True))
+    capsys.readouterr()
+    assert (run("--yes"), "needs no change" in capsys.readouterr().out) == ((0, True), True)
+    assert run("--undo", "--yes") == (0, False)
+    assert admin.get(kind, "verb", OTHER)["spec"]["template"]["spec"] == before["spec"]["template"]["spec"]

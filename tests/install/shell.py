@@ -4,6 +4,7 @@ import os
 import shlex
 import stat
 import subprocess
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -11,6 +12,18 @@ from tests.install import commands
 from tests.install.helm import Helm
 from tools.lab.operator_run import operator_environment
 from tools.programs import binaries, directories
+
+
+@contextmanager
+def confirming_terminal():
+    """Yield a terminal on which the user has typed the answers to the prompts of a code block."""
+    keyboard, terminal = os.openpty()
+    try:
+        os.write(keyboard, b"yes\n" * 3)
+        yield terminal
+    finally:
+        os.close(terminal)
+        os.close(keyboard)
 
 
 @dataclass
@@ -51,9 +64,11 @@ class Shell:
         }
         known = self.folder / ".functions"
         known.touch()
-        ran = subprocess.run(
-            ["bash", "-euo", "pipefail", "-c", f"source {known}\n{text}\ndeclare -f > {known}"],
-            cwd=self.folder, env=env, input=stdin, capture_output=True, text=True, check=False,
-        )  # fmt: skip
+        with confirming_terminal() as terminal:
+            source = {"stdin": terminal} if "dpu-operator hosts" in text else {"input": stdin}
+            ran = subprocess.run(
+                ["bash", "-euo", "pipefail", "-c", f"source {known}\n{text}\ndeclare -f > {known}"],
+                cwd=self.folder, env=env, capture_output=True, text=True, check=False, **source,
+            )  # fmt: skip
         assert ran.returncode == ends, f"{text}\n{ran.stdout}{ran.stderr}"
         return ran.stdout

@@ -87,11 +87,11 @@ def test_documented_lifecycle_from_install_to_removal(stage, reader):
     remove_tenants(stage, reader)
     replace_the_operator(stage, reader)
     uninstall(stage, reader)
-    reader.run_block("--take-back")
+    reader.run_block("hosts take-back")
     host = stage.lab.tenant.admin.get("v1/Node", HOSTS[0])
     assert not HOST_LABELS & host["metadata"]["labels"].keys()
     assert not host["spec"].get("unschedulable")
-    assert "deletes MachineConfigPool dpu-host" in reader.run_block("kubeconfig --remove")
+    assert "deletes MachineConfigPool dpu-host" in reader.run_block("hosts remove")
     assert [text for _, text in reader.left] == []
 
 
@@ -144,12 +144,12 @@ def boot(stage, dpu):
 
 
 def hand_the_hosts_over(stage, reader):
-    assert "creates SriovNetworkNodePolicy" in reader.run_block("--apply")
-    assert "failed" not in reader.run_block("--hand-over dpu-host-0 --dry-run")
-    assert reader.run_block("--hand-over dpu-host-0 --timeout").endswith(f"provides the network of {HOSTS[0]}.\n")
+    assert "creates SriovNetworkNodePolicy" in reader.run_block("hosts prepare --tenant")
+    assert "failed" not in reader.run_block("hand-over dpu-host-0 --dry-run")
+    assert reader.run_block("hand-over dpu-host-0 --timeout").endswith(f"provides the network of {HOSTS[0]}.\n")
     # The lab's pods are simulated, and can't send traffic. tests/ovn/test_verify.py covers the verification.
-    assert reader.run_block("--hand-over --all", timeout="no-verify --timeout").endswith("3 of 3 hosts done.\n")
-    assert reader.run_block("kubeconfig --list").count("  Served") == len(HOSTS)
+    assert reader.run_block("hand-over --all", timeout="no-verify --timeout").endswith("3 of 3 hosts done.\n")
+    assert reader.run_block("hosts list").count("  Served") == len(HOSTS)
     for host in HOSTS:
         stage.wait(lambda host=host: host not in stage.conditions()["NodesMapped"]["message"], f"{host} to be mapped")
         assert not cordoned(stage, host)
@@ -160,7 +160,7 @@ def hand_the_hosts_over(stage, reader):
     image = "--image=registry.example.com/web"
     reader.shell.run(f"tenant create deployment web -n {SHOP} {image}")
     reader.run_block("dpu.openshift.io/virtual-functions=")
-    reader.shell.run(reader.run_block("--workload"))
+    reader.run_block("hosts workload")
     reader.shell.run(f"tenant rollout status deployment web -n {SHOP} --timeout=60s")
     assert [pod for host in HOSTS for pod in pods_on(stage, host)]
     reader.shell.run(f"tenant scale deployment web -n {SHOP} --replicas=0")
@@ -292,8 +292,7 @@ def follow_removal_steps(stage, reader):
         condition = next((c for c in item["status"]["conditions"] if c["type"] == "HostDrainProceeds"), {})
         command = condition.get("message", "").partition("`dpu-operator ")[2].partition("`")[0].split()
         if condition.get("reason") == "HostWithoutNetwork" and command[-1] not in helped:
-            files = {"FILE": "tenant-1.yaml", "ADMIN": "tenant-admin.kubeconfig"}
-            args = [files.get(word, word) for word in command]
+            args = [*(word.replace("ADMIN", "tenant-admin.kubeconfig") for word in command), "--yes"]
             subprocess.run([program, *args], cwd=reader.shell.folder, stdin=subprocess.DEVNULL, check=True)
             helped.append(command[-1])
         time.sleep(0.2)

@@ -184,11 +184,11 @@ def test_full_session_from_up_to_down(lab):
 def test_commands_of_hosts_page_work(lab):
     assert f"  cd {lab.folder}\n" in lab("up --operator")
     environment = os.environ | {"KUBECONFIG": str(lab.folder / "infra/admin.kubeconfig")}
-    commands = [text for _, text in blocks(page("hosts.md")) if "--apply" in text or "--timeout" in text]
+    commands = [text for _, text in blocks(page("hosts.md")) if "hosts prepare" in text or "--timeout" in text]
     commands = [text for text in commands if "--all" not in text]  # it needs pods that send real traffic
     assert len(commands) == 3
     for text in commands:
-        argv = [sys.executable, "-m", "dpu_operator.cli", *shlex.split(text)[1:]]
+        argv = [sys.executable, "-m", "dpu_operator.cli", *shlex.split(text)[1:], "--yes"]
         done = subprocess.run(
             argv, cwd=lab.folder, env=environment, input="", capture_output=True, text=True, check=False
         )

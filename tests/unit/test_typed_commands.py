@@ -37,7 +37,7 @@ UNTRIED = {
     "helm uninstall",
     "helm uninstall dpu-network-operator -n dpu-network-operator --no-hooks",
     "helm upgrade",
-    "podman run --rm -i $REGISTRY/dpu-operator:v1 check --kubeconfig - < tenant.kubeconfig",
+    "podman run --rm -i $REGISTRY/dpu-operator:v1 check --tenant-kubeconfig - < tenant.kubeconfig",
     'pip install "dpu-network-operator[agent] @ git+URL"',
     "pip install git+URL",
     "pipx ensurepath",

@@ -101,7 +101,9 @@ def filled(command):
         code = match[1] or ""
         if "address" in code:
             return "0000:03:00.0"
-        return {"where": "a=b", "quoted(pair)": "a=b", "kind": "cluster"}.get(code, "x")
+        if "workload" in code:
+            return "shop/deployment/web"
+        return {"where": "a=b", "quoted(pair)": "a=b", "kind": "cluster", "verb": "hand-over"}.get(code, "x")
 
     text = re.sub(r"\s[>|] .*", "", _GIVEN.sub(thing, command))
     return shlex.split(re.sub(r"\b(FILE|NODE|DIR|PATH)\b", "x", text.replace("NETDEV", "lo")))
@@ -159,14 +161,14 @@ def refused_by_kubectl(argv, folder):
     return done.stdout
 
 
-def refused_by_parser(parser):
+def refused_by_parser(parse):
     """Our own commands only have to parse. A message may omit their positional argument."""
 
     def refused(argv, _folder):
         output = io.StringIO()
         try:
             with contextlib.redirect_stderr(output), contextlib.redirect_stdout(output):
-                parser().parse_args(argv[1:])
+                parse(argv[1:])
         except SystemExit as end:
             return "" if end.code == 0 or "required" in output.getvalue() else output.getvalue()
         except UserError as error:
@@ -183,8 +185,8 @@ TRIALS = {
     "tc": refused_by_kernel,
     "kubectl": refused_by_kubectl,
     "oc": refused_by_kubectl,
-    "dpu-agent": refused_by_parser(agent_cli._parser),
-    "dpu-operator": refused_by_parser(operator_cli._parser),
+    "dpu-agent": refused_by_parser(lambda argv: agent_cli._parser().parse_args(argv)),
+    "dpu-operator": refused_by_parser(operator_cli._parse),
 }
 """A function that returns a program's error message if it rejects a command, and nothing otherwise."""
 ON_A_DPU = ("devlink", "ethtool", "ovs-vsctl", "ovs-appctl", "ovsdb-client")

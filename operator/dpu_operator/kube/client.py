@@ -45,6 +45,7 @@ __all__ = ["ApiError", "Cluster", "ClusterError", "Unreachable"]
 JSON = "application/json"
 APPLY_PATCH = "application/apply-patch+yaml"  # JSON is YAML
 MERGE_PATCH = "application/merge-patch+json"
+STRATEGIC_PATCH = "application/strategic-merge-patch+json"
 USER_AGENT = FIELD_MANAGER
 
 PAGE = 500
@@ -185,11 +186,18 @@ class Cluster:
         path = paths.path(ref.kind, ref.namespace, ref.name, subresource)
         return await self._call("PATCH", path, query, body=obj, content_type=APPLY_PATCH)
 
-    async def merge_patch(self, ref: Ref, body: Obj, *, subresource: str | None = None, dry_run: bool = False) -> Obj:
-        """JSON merge patch (RFC 7386): null removes a field. Returns the object afterwards."""
+    async def merge_patch(
+        self, ref: Ref, body: Obj, *, subresource: str | None = None, strategic: bool = False, dry_run: bool = False
+    ) -> Obj:
+        """JSON merge patch (RFC 7386): null removes a field. Returns the object afterwards.
+
+        A `strategic` one merges some lists of built-in types by a key, such as containers by their names.
+        """
         path = paths.path(ref.kind, ref.namespace, ref.name, subresource)
         query = f"fieldManager={self._manager}" + ("&dryRun=All" if dry_run else "")
-        return await self._call("PATCH", path, query, body=body, content_type=MERGE_PATCH)
+        return await self._call(
+            "PATCH", path, query, body=body, content_type=STRATEGIC_PATCH if strategic else MERGE_PATCH
+        )
 
     async def create(self, kind: Kind, namespace: str | None, obj: Obj) -> Obj:
         """Create the object. Raise `ApiError` 409 if it exists."""

@@ -309,9 +309,13 @@ def test_unknown_output_format_lists_the_choices(capsys):
 
 def parsers():
     """Return the main parser and each subcommand's parser, by name."""
-    full_parser = cli._parser()
-    verbs = next(action for action in full_parser._actions if isinstance(action, argparse._SubParsersAction))
-    return {"": full_parser, **verbs.choices}
+
+    def below(parser):
+        return next(action for action in parser._actions if isinstance(action, argparse._SubParsersAction)).choices
+
+    main = cli._parser()
+    commands = below(main)
+    return {"": main, **commands, **{f"hosts {verb}": parser for verb, parser in below(commands["hosts"]).items()}}
 
 
 def test_render_with_node_identity_leaks_no_credential(capsys, tmp_path):
@@ -331,9 +335,7 @@ def test_render_with_node_identity_leaks_no_credential(capsys, tmp_path):
     assert b64(MARK)[:-2] not in out
 
 
-@pytest.mark.parametrize(
-    "verb", ["", "run", "render", "check", "add-tenant", "verify", "tenant-rbac", "hosts", "delete-all"]
-)
+@pytest.mark.parametrize("verb", parsers())
 def test_help_lists_every_option_and_has_examples(capsys, verb):
     code, out, err = run(capsys, *verb.split(), "--help")
     assert (code, err) == (0, "")
@@ -347,7 +349,7 @@ def test_help_lists_every_option_and_has_examples(capsys, verb):
 
 
 def test_every_command_has_help_with_valid_examples(capsys):
-    assert set(parsers()) == {
+    assert {name.partition(" ")[0] for name in parsers()} == {
         "",
         "run",
         "render",

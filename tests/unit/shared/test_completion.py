@@ -11,11 +11,12 @@ from dpu_operator import cli as operator
 PROGRAMS = {"dpu-operator": operator.main, "dpu-agent": agent.main}
 
 
-def completed(capsys, line, cwd="."):
+def completed(capsys, line, cwd=".", setup=""):
     """Return the completions that bash offers for the last word of the line."""
     program, *_ = args = line.split(" ")
     assert PROGRAMS[program](["completion", "bash"]) == 0
     script = f"""{capsys.readouterr().out}
+        {setup}
         COMP_WORDS=({shlex.join(args)}) COMP_CWORD={len(args) - 1}
         completer=$(complete -p {program} | sed 's/.*-F \\([^ ]*\\).*/\\1/')
         "$completer" {program} {shlex.quote(args[-1])} {shlex.quote(args[-2])}
@@ -48,6 +49,7 @@ def completed(capsys, line, cwd="."):
         ),
         ("dpu-agent ", {"run", "apply", "status", "observe", "plan", "completion"}),
         ("dpu-operator re", {"render"}),
+        ("dpu-operator hosts ta", {"take-back"}),
         ("dpu-operator render --pri", {"--private-keys"}),
         ("dpu-operator render -o ", {"yaml", "json"}),
         ("dpu-agent apply --stage ", {"early", "late"}),
@@ -71,3 +73,12 @@ def test_paths_are_completed_for_path_options(capsys, tmp_path):
 def test_zsh_has_a_script_of_its_own(capsys, program):
     assert PROGRAMS[program](["completion", "zsh"]) == 0
     assert capsys.readouterr().out.startswith(f"#compdef {program}\n")
+
+
+@pytest.mark.parametrize(
+    ("line", "offered"),
+    [("hosts hand-over h", ["hosts-1"]), ("explain ", ["nodes-1", "other"]), ("status --tenant t", ["tenants-1"])],
+)
+def test_names_are_completed_with_the_programs_answer(capsys, line, offered):
+    program = 'dpu-operator() { [[ $1 = __names ]] && echo "$2-1 other"; }'
+    assert completed(capsys, f"dpu-operator {line}", setup=program) == offered

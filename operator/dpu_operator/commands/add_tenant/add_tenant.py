@@ -1,19 +1,18 @@
 """The entry point of `dpu-operator add-tenant`: check, show the changes, and write them."""
 
-import argparse
 import asyncio
 import dataclasses
-import sys
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from dpu_operator.commands.add_tenant import endpoint, kubeconfigs, observe, plan, revocation
 from dpu_operator.commands.add_tenant.admission import Consent, admitted_hosts
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
+from dpu_operator.commands.add_tenant.options import SetupOptions
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
+from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.infra_cluster import user_errors
-from dpu_operator.commands.common.prompt import require_confirmation
-from dpu_operator.commands.common.tenant_admin import tenant_admin_access
+from dpu_operator.commands.common.prompt import is_unattended, require_confirmation
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.plan.changes import Change, changes
@@ -21,7 +20,6 @@ from dpu_operator.kinds import NODE, SERVICE_ACCOUNT, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import server_url
 from dpu_operator.kube.client import Cluster, ClusterError
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.kubeconfig.certificates import ca_bundle
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import text_at
@@ -76,14 +74,14 @@ class _Work:
     token_renewal: bool = True
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: SetupOptions) -> int:
     """Run the command. Return 3 if a prerequisite is missing."""
-    stated, config = read_config(Path(arguments.filename))
-    infra, tenant = admin_access(arguments.infra, arguments.context or ""), tenant_admin_access(arguments.kubeconfig)
-    work = asyncio.run(_prepare(infra, tenant, stated, config, arguments))
-    as_json = arguments.output == "json"
+    stated, config = read_config(Path(options.filename))
+    infra, tenant = infra_access(options), tenant_access(options)
+    work = asyncio.run(_prepare(infra, tenant, stated, config, options))
+    as_json = options.output == "json"
     # Standard output is kept for the JSON or the objects, if there are any.
-    show = console.warn if as_json or arguments.dry_run else console.show
+    show = console.warn if as_json or options.dry_run else console.show
     problems = [line for line in work.checks if line.state is CheckState.MISSING]
     console.warn(*(f"{'warning' if work.setup else 'missing'}: {line.message}" for line in problems))
     console.warn(*(f"warning: {each}" for each in work.warnings))
@@ -92,9 +90,9 @@ def main(arguments: argparse.Namespace) -> int:
         console.warn("Nothing was changed.")
     else:
         show(*_summary(work, work.setup, infra, tenant))
-        if not arguments.dry_run:
-            require_confirmation(arguments, "Apply?")
-            days = arguments.days or (DAYS if work.token_renewal else DAYS_WITHOUT_RENEWAL)
+        if not options.dry_run:
+            require_confirmation("Apply?", yes=is_unattended(yes=options.yes))
+            days = options.days or (DAYS if work.token_renewal else DAYS_WITHOUT_RENEWAL)
             expires = asyncio.run(_write(work, work.setup, infra, tenant, seconds=days * 86400))
             renewal = "the operator renews them" if work.token_renewal else "run this command again"
             show(f"Applied. The tokens expire at {expires}: {renewal} before then.")
@@ -107,16 +105,16 @@ def main(arguments: argparse.Namespace) -> int:
     return 0 if work.setup else 3
 
 
-async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, arguments: argparse.Namespace) -> _Work:
+async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, options: SetupOptions) -> _Work:
     accounts, namespace = plan.accounts(stated), config["metadata"]["namespace"]
-    renewed = arguments.renewal == "on"
-    server = server_url(arguments.server) if arguments.server else None
-    given_ca = _read_ca(Path(arguments.certificate_authority)) if arguments.certificate_authority else ""
+    renewed = options.renewal == "on"
+    server = server_url(options.server) if options.server else None
+    given_ca = _read_ca(Path(options.certificate_authority)) if options.certificate_authority else ""
     async with Cluster(infra, manager=MANAGER) as infra_client, Cluster(tenant) as tenant_client:
-        clusters = await observe.read_clusters(infra_client, tenant_client, config, rebuilt=arguments.rebuilt)
+        clusters = await observe.read_clusters(infra_client, tenant_client, config, rebuilt=options.rebuilt)
         if plan.blockers(clusters):
             return _Work(plan.checks(clusters))
-        setup = plan.setup(stated, clusters, _consent(arguments, clusters), token_renewal=renewed)
+        setup = plan.setup(stated, clusters, _consent(options, clusters), token_renewal=renewed)
         with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
             in_tenant = await _changes(tenant_client, setup.in_tenant)
         with user_errors(infra, INFRA_PERMISSIONS):
@@ -125,7 +123,7 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, argu
             resource = await _resource_changes(infra_client, setup.resource, clusters.resource)
     cluster_ca = text_at(clusters.tenant.object(TenantKey.ROOT_CA), "data", "ca.crt")
     sources = endpoint.Sources(tenant, server, given_ca, cluster_ca, node_identity=setup.node_identity)
-    credentials, warnings = [], [*setup.warnings, *revocation.warnings(arguments.shut_out, clusters.infra)]
+    credentials, warnings = [], [*setup.warnings, *revocation.warnings(options.shut_out, clusters.infra)]
     for name, account in accounts.items():
         entry = await endpoint.choose(sources, stored.get(name))
         secret = kubeconfigs.secret(namespace, name, renewed=renewed)
@@ -134,7 +132,7 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, argu
     return _Work(
         plan.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), resource,
         warnings=tuple(dict.fromkeys(warnings)), replacement=_replacement(clusters),
-        revoke=_revokes(arguments), shut_out=tuple(arguments.shut_out), token_renewal=renewed,
+        revoke=_revokes(options), shut_out=tuple(options.shut_out), token_renewal=renewed,
     )  # fmt: skip
 
 
@@ -149,19 +147,19 @@ def _read_ca(path: Path) -> str:
         ) from None
 
 
-def _consent(arguments: argparse.Namespace, clusters: plan.Clusters) -> Consent:
+def _consent(options: SetupOptions, clusters: plan.Clusters) -> Consent:
     """Return the decisions about hosts. Neither an unattended renewal nor a revocation confirms new hosts.
 
     A script can still admit a tenant's first hosts: until then, nothing of the tenant has run on their DPUs.
     """
     is_setup = clusters.resource is None or not any(admitted_hosts(clusters.dpu_role))
-    is_prompted = sys.stdin.isatty() and not arguments.yes
-    remove = {*arguments.remove_host, *revocation.hosts_of(arguments.shut_out, clusters.infra)}
-    return Consent(arguments.admit, remove, confirms_new=(is_setup or is_prompted) and not _revokes(arguments))
+    is_prompted = not is_unattended(yes=options.yes)
+    remove = {*options.remove_host, *revocation.hosts_of(options.shut_out, clusters.infra)}
+    return Consent(options.admit, remove, confirms_new=(is_setup or is_prompted) and not _revokes(options))
 
 
-def _revokes(arguments: argparse.Namespace) -> bool:
-    return bool(arguments.revoke or arguments.shut_out)
+def _revokes(options: SetupOptions) -> bool:
+    return bool(options.revoke or options.shut_out)
 
 
 def _replacement(clusters: plan.Clusters) -> str:

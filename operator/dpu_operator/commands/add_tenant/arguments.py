@@ -1,15 +1,16 @@
 """The command line of `dpu-operator add-tenant`."""
 
-import argparse
-from functools import partial
-
+from dpu_operator.commands.add_tenant.options import SetupOptions
 from dpu_operator.commands.common.arguments import (
     Commands,
     add_both_clusters,
     add_command,
+    add_filename,
     add_output,
     add_token_renewal,
     add_yes,
+    bind,
+    completes,
     non_empty,
     number,
 )
@@ -27,10 +28,10 @@ tokens too, and admits a new host only at the prompt, or with --admit.
 exit codes: 0 done; 1 an error; 3 a prerequisite is missing, and nothing was changed
 
 examples:
-  dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig             show changes, confirm, apply
-  dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --dry-run   print the objects
-  dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --days 30 --yes -o json
-  dpu-operator add-tenant -f config.yaml --kubeconfig tenant-admin.kubeconfig --shut-out dpu-2     after a theft
+  dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig   show changes, confirm, apply
+  dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig --dry-run   print the objects
+  dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig --days 30 --yes -o json
+  dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig --shut-out dpu-2     after a theft
 """
 
 
@@ -42,23 +43,25 @@ def add(commands: Commands) -> None:
         description="Set up a tenant in both clusters, as the administrator of both, or renew its tokens.",
         epilog=_EPILOG,
     )
-    add_both_clusters(command)
+    add_filename(command)
+    add_both_clusters(command, released_names=True)
     command.add_argument(
         "--server", metavar="URL", type=non_empty,
-        help="the address at which the operator and the DPUs reach the tenant; default: the one in --kubeconfig",
+        help="the address at which the operator and the DPUs reach the tenant; default: the one in your kubeconfig",
     )  # fmt: skip
     command.add_argument(
         "--certificate-authority", metavar="FILE", type=non_empty,
-        help="the CA of the tenant's API server; default: the Secret's while it works, else that of --kubeconfig",
+        help="the CA of the tenant's API server; default: the Secret's while it works, else your kubeconfig's",
     )  # fmt: skip
     for option, name, text in (
         ("--admit", "HOST", "confirm that the DPUs may act for this new host"),
         ("--remove-host", "HOST", "no longer let the DPUs act for this host"),
         ("--shut-out", "DPU", "delete this DPU's Node and pods, and revoke all earlier tokens"),
     ):
-        command.add_argument(
+        action = command.add_argument(
             option, metavar=name, type=non_empty, action="append", default=[], help=f"{text}; can be repeated"
         )
+        completes(action, "dpus" if name == "DPU" else "hosts")
     command.add_argument("--revoke", action="store_true", help="make all earlier tokens of both accounts invalid")
     command.add_argument(
         "--rebuilt", action="store_true", help="accept a tenant with another cluster ID; the old one loses its DPUs"
@@ -73,12 +76,10 @@ def add(commands: Commands) -> None:
         command, "text", "json",
         text="json: one object with `applied`, `checks`, `warnings`, `hosts`, `changes`, `objects`, `tokensExpire`",
     )  # fmt: skip
-    command.set_defaults(action=partial(_run, command))
+    bind(command, SetupOptions, _run)
 
 
-def _run(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
+def _run(options: SetupOptions) -> int:
     from dpu_operator.commands.add_tenant import add_tenant  # noqa: PLC0415
 
-    if arguments.filename == "-" and not (arguments.yes or arguments.dry_run):
-        parser.error("the OVNKubeConfig takes up standard input, so you can't confirm: add --yes, or name a file")
-    return add_tenant.main(arguments)
+    return add_tenant.main(options)

@@ -55,7 +55,7 @@ def candidates(sources: Sources, stored: Obj | None) -> list[Obj]:
     kept = stored if stored and server_url(stored["server"]) == address else None
     if stored and not kept and not sources.server:
         raise UserError(
-            f"The tenant's Secret points to {stored['server']}, but --kubeconfig points to {admin.server}.",
+            f"The tenant's Secret points to {stored['server']}, but your kubeconfig points to {admin.server}.",
             "Choose the Secret's address with --server.",
         )
     name = admin.tls_server_name if address == admin.server and not sources.node_identity else ""
@@ -91,7 +91,7 @@ async def choose(sources: Sources, stored: Obj | None) -> Obj:
             return entry
     raise UserError(
         f"The operator could not connect to {sources.server or sources.admin.server} with the CA of the Secret, of "
-        f"--kubeconfig or of the tenant: {problem}. Nothing was changed.",
+        f"your kubeconfig or of the tenant: {problem}. Nothing was changed.",
         "Check that this machine reaches that address. If only its trust store has the server's CA, pass that CA with "
         "--certificate-authority.",
     )

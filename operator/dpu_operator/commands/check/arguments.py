@@ -2,28 +2,28 @@
 
 import argparse
 import re
-from functools import partial
 
-from dpu_operator.commands.common.arguments import Commands, add_command, add_infra_kubeconfig, add_output, non_empty
+from dpu_operator.commands.check.options import CheckOptions
+from dpu_operator.commands.common.arguments import Commands, add_command, add_infra_cluster, add_output, bind, non_empty
 
 _TENANT_NAMESPACE = "openshift-ovn-kubernetes"
 """The default, also used if the option is empty, because an empty namespace would mean all namespaces."""
 
 _EPILOG = """\
 With -f, it checks the prerequisites of that OVNKubeConfig in both clusters; the resource need not exist yet. Each line
-is `ok`, `missing` with a remedy, or `unknown` if it could not be checked. With --kubeconfig, it tests only that file.
-With --upgrade-to, it also looks up the image that the DPUs would run in the infra cluster's registries, from this
+is `ok`, `missing` with a remedy, or `unknown` if it could not be checked. With --tenant-kubeconfig, it tests only that
+file. With --upgrade-to, it also looks up the image that the DPUs would run in the infra cluster's registries, from this
 machine and through its HTTPS_PROXY. Check each intermediate release separately.
 
 It changes nothing. The exit code is 3 if a required prerequisite is missing, or one that the DPUs need to follow an
 upgrade. `unknown` results do not affect the exit code.
 
 examples:
-  dpu-operator check -f config.yaml --infra infra.kubeconfig
+  dpu-operator check -f config.yaml --infra-kubeconfig infra.kubeconfig
   dpu-operator check -f config.yaml --upgrade-to 4.21.3      before the tenant is upgraded
-  dpu-operator check --kubeconfig tenant.kubeconfig
-  oc extract secret/tenant-kubeconfig -n tenant-1 --keys=config --to=- | dpu-operator check --kubeconfig -
-  dpu-operator check --kubeconfig tenant.kubeconfig -o json | jq '.objects[] | select(.missing != [])'
+  dpu-operator check --tenant-kubeconfig tenant.kubeconfig
+  oc extract secret/tenant-kubeconfig -n tenant-1 --keys=config --to=- | dpu-operator check --tenant-kubeconfig -
+  dpu-operator check --tenant-kubeconfig tenant.kubeconfig -o json | jq '.objects[] | select(.missing != [])'
 """
 
 
@@ -45,9 +45,13 @@ def add(commands: Commands) -> None:
         help="the OVNKubeConfig whose prerequisites to check; - for standard input",
     )
     what.add_argument(
-        "--kubeconfig", metavar="FILE", type=non_empty, help="a tenant's kubeconfig; - reads it from standard input"
+        "--tenant-kubeconfig",
+        "--kubeconfig",
+        metavar="FILE",
+        type=non_empty,
+        help="a tenant's kubeconfig; - reads it from standard input",
     )
-    add_infra_kubeconfig(command, option="--infra")
+    add_infra_cluster(command, alias="--infra")
     command.add_argument(
         "--tenant-namespace", metavar="NAME", default=_TENANT_NAMESPACE, type=lambda text: text or _TENANT_NAMESPACE,
         help="default: openshift-ovn-kubernetes",
@@ -57,7 +61,7 @@ def add(commands: Commands) -> None:
         help="with -f: also check that the DPUs can follow the tenant to this release (e.g. 4.21.3); show the image",
     )  # fmt: skip
     add_output(command, "text", "json")
-    command.set_defaults(action=partial(_run, command))
+    bind(command, CheckOptions, _run)
 
 
 def _release(text: str) -> str:
@@ -66,9 +70,9 @@ def _release(text: str) -> str:
     return text
 
 
-def _run(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
+def _run(options: CheckOptions) -> int:
     from dpu_operator.commands.check import check, prerequisites  # noqa: PLC0415
 
-    if arguments.upgrade_to and not arguments.filename:
-        parser.error("--upgrade-to needs -f, which names the OVNKubeConfig of that tenant")
-    return prerequisites.main(arguments) if arguments.filename else check.main(arguments)
+    if options.filename:
+        return prerequisites.main(options.filename, options)
+    return check.main(options.tenant_kubeconfig or "", options)

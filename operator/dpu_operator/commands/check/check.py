@@ -1,6 +1,5 @@
 """`dpu-operator check`: tests the connection and the permissions of a tenant's kubeconfig."""
 
-import argparse
 import asyncio
 import dataclasses
 import datetime as dt
@@ -8,6 +7,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from dpu_operator.commands.check.options import CheckOptions
 from dpu_operator.kinds import LEASE, NAMESPACE, NETWORK_ATTACHMENT, NODE, POD, SRIOV_NODE_STATE, Kind
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.concurrency import map_concurrently
@@ -45,15 +45,15 @@ class ReadPermission:
         return self.needed == "always" and bool(self.missing or self.exists is False)
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(kubeconfig: str, options: CheckOptions) -> int:
     """Run the command. Return 3 if the credential has expired, or a required object or permission is missing."""
-    access = vet(_read(arguments.kubeconfig))
+    access = vet(_read(kubeconfig))
     now = dt.datetime.now(dt.UTC)
-    tried = asyncio.run(check_credential(access, arguments.tenant_namespace))
+    tried = asyncio.run(check_credential(access, options.tenant_namespace))
     lines, everything = tried.lines, tried.everything
     bad = [] if tried.for_dpus else [line for line in lines if line.bad]
     expired = access.expires is not None and access.expires <= now
-    if arguments.output == "json":
+    if options.output == "json":
         ok = not bad and not expired
         console.show_json(_as_json(access, tried, ok=ok))
     elif tried.for_dpus:

@@ -1,6 +1,5 @@
 """`dpu-operator check -f`: the prerequisites of both clusters, one line each."""
 
-import argparse
 import asyncio
 import dataclasses
 import datetime as dt
@@ -9,11 +8,13 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from dpu_operator.commands.check import check, registries
+from dpu_operator.commands.check.options import CheckOptions
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.plan.features import change_line, feature_lines
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.check.plan.upgrade import lookups_needed, upgrade_lines
 from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.status.plan.trouble import troubles
@@ -21,7 +22,6 @@ from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES, Course
 from dpu_operator.image_references import Lookup
 from dpu_operator.kinds import SECRET, Obj
 from dpu_operator.kube.client import Cluster, ClusterError
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.health import State
@@ -38,12 +38,12 @@ from dpu_shared import console
 from dpu_shared.errors import UserError
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(filename: str, options: CheckOptions) -> int:
     """Run the command. Return 3 if a prerequisite is missing."""
-    config = load_config(Path(arguments.filename))
-    lines = asyncio.run(_check(admin_access(arguments.infra, arguments.context or ""), config, arguments.upgrade_to))
+    config = load_config(Path(filename))
+    lines = asyncio.run(_check(infra_access(options), config, options.upgrade_to))
     complete = prerequisites.is_complete(lines)
-    if arguments.output == "json":
+    if options.output == "json":
         console.show_json({"ok": complete, "checks": [dataclasses.asdict(line) for line in lines]})
     else:
         for line in lines:

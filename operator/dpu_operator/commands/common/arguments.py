@@ -1,16 +1,22 @@
 """Command-line options and argument types that several commands share."""
 
 import argparse
-import os
+import dataclasses
 import re
 from argparse import ArgumentParser
 from collections.abc import Callable
-from typing import TypeAlias
+from typing import TypeAlias, TypeVar
 
+from dpu_operator.commands.common.options import Options
+from dpu_shared import completion
 from dpu_shared.help_text import HelpFormatter
 
 Commands: TypeAlias = "argparse._SubParsersAction[ArgumentParser]"  # noqa: SLF001 - argparse has no public name
 
+_Options = TypeVar("_Options", bound=Options)
+_INFRA_KUBECONFIG = (
+    "the infra cluster's kubeconfig; default: $KUBECONFIG, then ~/.kube/config, then the pod's ServiceAccount"
+)
 _DURATION = re.compile(r"(?:([0-9]{1,5})d)?(?:([0-9]{1,6})h)?(?:([0-9]{1,8})m)?(?:([0-9]{1,9})(?:(?:\.[0-9]+)?s)?)?")
 
 
@@ -21,41 +27,70 @@ def add_command(commands: Commands, name: str, *, summary: str, description: str
     )
 
 
-def add_filename(command: ArgumentParser) -> None:
+def bind(command: ArgumentParser, options: type[_Options], main: Callable[[_Options], int]) -> None:
+    """Let the command call `main` with its typed options, after it has rejected their conflicts as usage errors."""
+
+    def action(parsed: argparse.Namespace) -> int:
+        values = typed(options, parsed)
+        if problem := next(values.conflicts(), ""):
+            command.error(problem)
+        return main(values)
+
+    command.set_defaults(action=action)
+
+
+def typed(options: type[_Options], parsed: argparse.Namespace, **instead: object) -> _Options:
+    """Fill each field with the parsed option of its name."""
+    values = vars(parsed) | instead
+    return options(**{field.name: values[field.name] for field in dataclasses.fields(options)})
+
+
+def add_filename(command: ArgumentParser, *, required: bool = True) -> None:
+    text = "the OVNKubeConfig; - for standard input" + ("" if required else "; default: the one in the infra cluster")
+    command.add_argument("-f", "--filename", metavar="FILE", required=required, type=non_empty, help=text)
+
+
+def add_resource(command: ArgumentParser, *, released_names: bool = False) -> None:
+    """Add the options of `ResourceOptions`."""
+    add_both_clusters(command, released_names=released_names)
+    add_tenant_filter(command, "the OVNKubeConfig; required only if several belong to the tenant")
+    add_filename(command, required=False)
+
+
+def add_both_clusters(command: ArgumentParser, *, released_names: bool = False) -> None:
+    """Add the options for both clusters' administrators, if wanted also as --kubeconfig, --infra and --context."""
+    add_tenant_cluster(command, alias="--kubeconfig" if released_names else "")
+    add_infra_cluster(command, alias="--infra" if released_names else "")
+
+
+def add_tenant_cluster(
+    command: ArgumentParser, *, alias: str = "", text: str = "the tenant administrator's kubeconfig"
+) -> None:
+    """Add the options of `TenantOptions`. `alias` is the kubeconfig's option in earlier releases."""
+    command.add_argument(*filter(None, ("--tenant-kubeconfig", alias)), metavar="FILE", type=non_empty, help=text)
     command.add_argument(
-        "-f", "--filename", metavar="FILE", required=True, type=non_empty,
-        help="the OVNKubeConfig; - for standard input",
+        "--tenant-context", metavar="NAME", type=non_empty,
+        help="the tenant's context in that kubeconfig, or without one in $KUBECONFIG or ~/.kube/config",
     )  # fmt: skip
 
 
-def add_both_clusters(command: ArgumentParser) -> None:
-    """Add the options of a command that acts as the administrator of both clusters, for one OVNKubeConfig."""
-    add_filename(command)
+def add_infra_cluster(command: ArgumentParser, *, alias: str = "--kubeconfig", text: str = _INFRA_KUBECONFIG) -> None:
+    """Add the options of `InfraOptions`. `alias` is the kubeconfig's option in earlier releases, beside --context."""
+    command.add_argument(*filter(None, ("--infra-kubeconfig", alias)), metavar="FILE", type=non_empty, help=text)
     command.add_argument(
-        "--kubeconfig", metavar="FILE", required=True, type=non_empty, help="the tenant administrator's kubeconfig"
-    )
-    add_infra_kubeconfig(command, option="--infra")
-
-
-def add_infra_kubeconfig(command: ArgumentParser, *, option: str = "--kubeconfig") -> None:
-    """Add the option that names the infra cluster's kubeconfig, and --context."""
-    command.add_argument(
-        option, metavar="FILE", type=non_empty, default=os.environ.get("KUBECONFIG") or None,
-        help="the infra cluster's kubeconfig; default: $KUBECONFIG, then ~/.kube/config, then the pod's ServiceAccount",
-    )  # fmt: skip
-    add_infra_context(command)
-
-
-def add_infra_context(command: ArgumentParser) -> None:
-    command.add_argument(
-        "--context", metavar="NAME", type=non_empty,
+        "--infra-context", *(["--context"] if alias else []), metavar="NAME", type=non_empty,
         help="the context in the infra cluster's kubeconfig; default: the current context",
     )  # fmt: skip
 
 
 def add_tenant_filter(command: ArgumentParser, text: str) -> None:
     """Add --tenant, which restricts a command to one tenant. `text` is its help."""
-    command.add_argument("--tenant", metavar="NAMESPACE[/NAME]", type=non_empty, help=text)
+    completes(command.add_argument("--tenant", metavar="NAMESPACE[/NAME]", type=non_empty, help=text), "tenants")
+
+
+def completes(action: argparse.Action, names: str) -> None:
+    """Let the shell complete the argument with `tenants`, `hosts`, `dpus` or `nodes` from the clusters."""
+    completion.from_command(action, "dpu-operator", names)
 
 
 def add_host_configuration(command: ArgumentParser) -> None:

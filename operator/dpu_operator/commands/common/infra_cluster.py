@@ -33,7 +33,7 @@ def user_errors(access: Access, permissions: str, *, which: str = "infra") -> It
             problem = f"The {which} cluster at {access.host} does not accept this credential (HTTP 401)."
             if access.login and access.login.problem:
                 problem += f" {access.login.problem}"
-            raise LoginError(problem, "Log in again, or name another kubeconfig or --context.") from None
+            raise LoginError(problem, "Log in again, or name another kubeconfig or context.") from None
         if error.status == 429 or error.status >= 500:
             raise ClusterUnreachableError(
                 f"The {which} cluster at {access.host} can't handle the request now: {error}.",

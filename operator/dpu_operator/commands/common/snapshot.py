@@ -211,15 +211,15 @@ async def tenant_cluster(cluster: Cluster, *, namespace: str, card_macs: bool) -
 def require_tenant(tenant: TenantCluster, infra: InfraCluster) -> None:
     """Raise a UserError unless the cluster that was read as the tenant is the resource's tenant."""
     if problem := cluster_identity.infra_itself(tenant, infra):
-        raise UserError(problem, "Give the tenant's kubeconfig with --kubeconfig, and infra's with --infra.")
+        raise UserError(problem, "Name the tenant with --tenant-kubeconfig, and infra with --infra-kubeconfig.")
     if problem := cluster_identity.other_tenant(tenant, infra):
         raise UserError(
             problem,
-            "Give that tenant's kubeconfig with --kubeconfig. If the tenant was rebuilt, accept the new cluster with "
+            "Name that tenant with --tenant-kubeconfig. If the tenant was rebuilt, accept the new cluster with "
             "`dpu-operator add-tenant --rebuilt`.",
         )
     if not cluster_identity.is_expected(infra.config, cluster_identity.tenant_id(tenant)):
         raise UserError(
-            f"The cluster of --kubeconfig has no readable ID, so it may not be the tenant of {infra.owner}.",
+            f"The cluster that you named has no readable ID, so it may not be the tenant of {infra.owner}.",
             "Use the kubeconfig of the tenant's administrator, who may read ClusterVersion version.",
         )

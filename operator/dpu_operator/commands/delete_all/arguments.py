@@ -2,7 +2,8 @@
 
 import argparse
 
-from dpu_operator.commands.common.arguments import Commands, add_command, add_infra_kubeconfig, add_yes
+from dpu_operator.commands.common.arguments import Commands, add_command, add_infra_cluster, add_yes, bind
+from dpu_operator.commands.delete_all.options import DeleteOptions
 
 _EPILOG = """\
 Run this before uninstalling the operator; `helm uninstall` runs it automatically. The operator must be running, and
@@ -11,8 +12,8 @@ each DPU reboots once. If you interrupt the command, deletions that have started
 It first shows which cluster it will change. On a terminal, it prompts for confirmation.
 
 examples:
-  dpu-operator delete-all --kubeconfig infra.kubeconfig
-  dpu-operator delete-all --context infra --yes               in a script
+  dpu-operator delete-all --infra-kubeconfig infra.kubeconfig
+  dpu-operator delete-all --infra-context infra --yes         in a script
 """
 
 
@@ -25,14 +26,14 @@ def add(commands: Commands) -> None:
         "MachineConfigs from the DPUs, which reboot one after another.",
         epilog=_EPILOG,
     )
-    add_infra_kubeconfig(command)
+    add_infra_cluster(command)
     command.add_argument(
         "--operator", metavar="NAMESPACE/DEPLOYMENT", type=_deployment,
         help="the operator being uninstalled: wait until it is running, and delete nothing if another one is the "
         "leader",
     )  # fmt: skip
     add_yes(command)
-    command.set_defaults(action=_run)
+    bind(command, DeleteOptions, _run)
 
 
 def _deployment(text: str) -> str:
@@ -45,7 +46,7 @@ def _deployment(text: str) -> str:
     return text
 
 
-def _run(arguments: argparse.Namespace) -> int:
+def _run(options: DeleteOptions) -> int:
     from dpu_operator.commands.delete_all import delete_all  # noqa: PLC0415
 
-    return delete_all.main(arguments)
+    return delete_all.main(options)

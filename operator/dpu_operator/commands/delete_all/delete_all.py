@@ -1,17 +1,17 @@
 """`dpu-operator delete-all`: deletes every OVNKubeConfig while the operator is still running and can clean up."""
 
-import argparse
 import asyncio
 import datetime as dt
 from collections.abc import Sequence
 
 from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.common.infra_cluster import user_errors
-from dpu_operator.commands.common.prompt import require_confirmation
+from dpu_operator.commands.common.prompt import is_unattended, require_confirmation
+from dpu_operator.commands.delete_all.options import DeleteOptions
 from dpu_operator.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.leader import PLACE, Process
 from dpu_operator.model.fields import full_name
 from dpu_operator.model.objects import Ref
@@ -25,13 +25,13 @@ _NAMED = 20
 """Maximum number of resources to list before the confirmation prompt."""
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: DeleteOptions) -> int:
     """Delete all resources, report the progress of each, and return when the last one is gone."""
-    access = admin_access(arguments.kubeconfig, arguments.context or "")
+    access = infra_access(options)
     if found := asyncio.run(_list_once(access)):
         console.show(_describe_deletion(access, found))
-        require_confirmation(arguments, "Delete?")
-    console.show(asyncio.run(_delete_all(access, arguments.operator)))
+        require_confirmation("Delete?", yes=is_unattended(yes=options.yes))
+    console.show(asyncio.run(_delete_all(access, options.operator)))
     return 0
 
 

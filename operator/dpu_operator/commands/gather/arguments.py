@@ -6,12 +6,16 @@ import datetime as dt
 from dpu_operator.commands.common.arguments import (
     Commands,
     add_command,
-    add_infra_kubeconfig,
+    add_infra_cluster,
+    add_tenant_cluster,
     add_tenant_filter,
+    bind,
+    completes,
     duration,
     non_empty,
     number,
 )
+from dpu_operator.commands.gather.options import GatherOptions
 from dpu_operator.model.fields import parse_time
 
 _EPILOG = """\
@@ -45,11 +49,11 @@ def add(commands: Commands) -> None:
         "--dest", metavar="PATH", type=non_empty,
         help="a new folder, or a new file that ends in .tar.gz; default: a folder ./dpu-gather-<time>",
     )  # fmt: skip
-    add_infra_kubeconfig(command)
+    add_infra_cluster(command)
     add_tenant_filter(command, "collect only this namespace or OVNKubeConfig, and its DPUs")
-    command.add_argument(
-        "--tenant-kubeconfig", metavar="FILE", type=non_empty,
-        help="the kubeconfig of the tenant's administrator, to also collect the pools, SR-IOV policies and card\n"
+    add_tenant_cluster(
+        command,
+        text="the kubeconfig of the tenant's administrator, to also collect the pools, SR-IOV policies and card\n"
         "states of its hosts; with several tenants, it needs --tenant",
     )  # fmt: skip
     times = command.add_mutually_exclusive_group()
@@ -59,10 +63,11 @@ def add(commands: Commands) -> None:
     times.add_argument(
         "--since-time", metavar="TIME", type=_time, help="only logs after this time, such as 2026-12-21T08:00:00Z"
     )
-    command.add_argument(
+    dpu = command.add_argument(
         "--dpu", metavar="NODE", action="append", type=non_empty, default=[],
         help="collect logs only from this DPU, given by its own or its host's name; can be repeated",
     )  # fmt: skip
+    completes(dpu, "nodes")
     command.add_argument(
         "--max-dpus", metavar="NUMBER", type=number(0), default=20,
         help="collect logs from at most this many DPUs, unhealthy ones first; default: %(default)s",
@@ -79,7 +84,7 @@ def add(commands: Commands) -> None:
         action="store_true",
         help="replace node names, IP addresses and MAC addresses with consistent pseudonyms",
     )
-    command.set_defaults(action=_run)
+    bind(command, GatherOptions, _run)
 
 
 def _since(text: str) -> dt.timedelta:
@@ -94,7 +99,7 @@ def _time(text: str) -> dt.datetime:
     return time
 
 
-def _run(arguments: argparse.Namespace) -> int:
+def _run(options: GatherOptions) -> int:
     from dpu_operator.commands.gather import gather  # noqa: PLC0415
 
-    return gather.main(arguments)
+    return gather.main(options)

@@ -1,6 +1,5 @@
 """`dpu-operator gather`: saves objects, logs and diagnostics of all clusters for support, without secrets."""
 
-import argparse
 import asyncio
 import datetime as dt
 import json
@@ -12,14 +11,15 @@ from pathlib import Path
 from typing import Any
 
 from dpu_operator import __version__
+from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.snapshot import OPERATOR
-from dpu_operator.commands.common.tenant_admin import tenant_admin_access
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.gather.destinations import Destination, check_unused, destination
 from dpu_operator.commands.gather.observe import objects, outputs
 from dpu_operator.commands.gather.observe.objects import Collected
 from dpu_operator.commands.gather.observe.outputs import Output
+from dpu_operator.commands.gather.options import GatherOptions
 from dpu_operator.commands.gather.page import page
 from dpu_operator.commands.gather.plan import hidden_names, layout, summary
 from dpu_operator.commands.gather.plan.missing import Missing, grouped
@@ -29,7 +29,6 @@ from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
 from dpu_operator.kinds import EVENT, NODE, POD, SECRET, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.leader import PLACE, Process
 from dpu_operator.kube.output import OutputLimits
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
@@ -51,9 +50,9 @@ NEWS = 5.0
 _TIME = "%Y-%m-%dT%H:%M:%SZ"
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: GatherOptions) -> int:
     """Run the command. Return 3 if something could not be read."""
-    return asyncio.run(_gather(arguments))
+    return asyncio.run(_gather(options))
 
 
 @dataclass(slots=True)
@@ -73,23 +72,23 @@ class _Known:
         return [record for tenant in self.seen for record in tenant.dpus]
 
 
-async def _gather(arguments: argparse.Namespace) -> int:
+async def _gather(options: GatherOptions) -> int:
     now = dt.datetime.now(dt.UTC)
-    place = Path(arguments.dest or f"dpu-gather-{now:%Y%m%d-%H%M%S}")
+    place = Path(options.dest or f"dpu-gather-{now:%Y%m%d-%H%M%S}")
     check_unused(place)
-    access = admin_access(arguments.kubeconfig, arguments.context or "")
+    access = infra_access(options)
     async with Cluster(access, request_timeout=REQUEST_TIMEOUT) as cluster:
         with user_errors(access, "read the whole cluster"):
-            known = await _read(cluster, arguments.tenant or "", now)
-        if arguments.tenant_kubeconfig:
-            await _read_hosts(known, tenant_admin_access(arguments.tenant_kubeconfig))
-        chosen, left_out = _chosen(known.dpus, arguments.dpu, arguments.max_dpus)
-        redaction = _redaction(known, hide=arguments.hide_names)
+            known = await _read(cluster, options.tenant or "", now)
+        if options.names_tenant:
+            await _read_hosts(known, tenant_access(options))
+        chosen, left_out = _chosen(known.dpus, options.dpu, options.max_dpus)
+        redaction = _redaction(known, hide=options.hide_names)
         with destination(place) as to:
             _write_objects(to, known, redaction)
-            listener = outputs.OutputReader(cluster, _log_limits(arguments, now))
+            listener = outputs.OutputReader(cluster, _log_limits(options, now))
             await _write_outputs(to, listener, known, redaction, chosen)
-            _write_summary(to, known, redaction, left_out, hidden=arguments.hide_names)
+            _write_summary(to, known, redaction, left_out, hidden=options.hide_names)
     for group in grouped(known.missing):
         first, *more = group["messages"]
         detail = f"; summary.json lists them all. The first: {first}" if more else ""
@@ -100,9 +99,9 @@ async def _gather(arguments: argparse.Namespace) -> int:
     return 3 if known.missing else 0
 
 
-def _log_limits(arguments: argparse.Namespace, now: dt.datetime) -> OutputLimits:
-    since = arguments.since_time or (now - arguments.since if arguments.since else None)
-    return OutputLimits(since=since.astimezone(dt.UTC).strftime(_TIME) if since else "", limit=arguments.log_mib << 20)
+def _log_limits(options: GatherOptions, now: dt.datetime) -> OutputLimits:
+    since = options.since_time or (now - options.since if options.since else None)
+    return OutputLimits(since=since.astimezone(dt.UTC).strftime(_TIME) if since else "", limit=options.log_mib << 20)
 
 
 async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:

@@ -1,24 +1,43 @@
-"""The command line of `dpu-operator hosts`, which prepares a tenant's hosts for their DPUs."""
+"""The command line of `dpu-operator hosts` and its verbs."""
 
 import argparse
-from collections.abc import Iterator
-from functools import partial
+from argparse import ArgumentParser
 
 from dpu_operator.commands.common.arguments import (
     Commands,
-    add_both_clusters,
     add_command,
     add_output,
+    add_resource,
+    add_tenant_cluster,
     add_yes,
+    bind,
+    completes,
     duration,
     non_empty,
     number,
 )
+from dpu_operator.commands.hosts.options import ChangeOptions, ListOptions, MoveOptions, PrepareOptions, WorkloadOptions
 from dpu_operator.commands.hosts.verify.arguments import label
 
 _EPILOG = """\
+Each verb acts as the tenant's administrator, and finds the tenant's OVNKubeConfig in the infra cluster. One that
+changes something shows what, and prompts. Without a terminal, it changes nothing unless you add --yes.
+
+The options of earlier releases, such as --apply and --hand-over, still work. Add --help to any of them.
+
+examples:
+  dpu-operator hosts list --tenant-context tenant-1
+  dpu-operator hosts prepare --tenant-kubeconfig tenant-admin.kubeconfig
+  dpu-operator hosts hand-over --all --max-unavailable 10 --tenant-context tenant-1
+"""
+_LIST_EPILOG = """\
+examples:
+  dpu-operator hosts list --tenant-context tenant-1 --selector rack=r7
+  dpu-operator hosts list --tenant-context tenant-1 --watch      follow a hand-over that runs elsewhere
+"""
+_PREPARE_EPILOG = """\
 The command reads both clusters to find which tenant node is the host of which DPU, and the port and virtual functions
-of each card, as the tenant's SR-IOV network operator reports them. It outputs, in this order:
+of each card, as the tenant's SR-IOV network operator reports them. It applies, in this order:
 
 - MachineConfigPool dpu-host, and a MachineConfig that switches off Open vSwitch on its nodes
 - settings of the SR-IOV network operator and of OpenShift's network operator
@@ -28,39 +47,116 @@ of each card, as the tenant's SR-IOV network operator reports them. It outputs, 
 - a label on each host, and SriovNetworkNodePolicies that divide the virtual functions of its card
 
 No host loses its network through these objects. If a host cannot be prepared, the cause and remedy go to standard
-error, and the exit code is 3. Run the command again after fixing the cause, or after adding a host with a DPU. Apply
-the output, but never `kubectl delete` it: it contains the tenant's Nodes. Use --remove instead.
+error, and the exit code is 3. Run the command again after fixing the cause, or after adding a host with a DPU. Never
+`kubectl delete` the printed objects: they include the tenant's Nodes. Use `dpu-operator hosts remove` instead.
 
---hand-over then gives hosts the network of their DPUs, and --take-back their own again. Both first check whether that
-can succeed, then cordon, drain and reboot each host, and uncordon it when its network works. One host goes first, then
-up to --max-unavailable at a time, as far as their MachineConfigPool allows. After a failure no further host starts. An
-interrupted command resumes when you run it again, and a finished one changes nothing.
+examples:
+  dpu-operator hosts prepare --tenant-context tenant-1                 show the changes, prompt, and apply them
+  dpu-operator hosts prepare --tenant-context tenant-1 --print yaml    print the objects, for example for Git
+  dpu-operator hosts prepare --tenant-context tenant-1 --print json | jq .obstacles
+"""
+_MOVE_EPILOG = """\
+The command first checks whether that can succeed. Then it cordons, drains and reboots each host, and uncordons it when
+its network works. One host goes first, then up to --max-unavailable at a time, as far as their MachineConfigPool
+allows. After a failure no further host starts. An interrupted command resumes when you run it again, and a finished
+one changes nothing.{more}
 
 exit codes: 0 done; 1 an error; 3 a check failed, or an opposite command took over; 4 --timeout expired; 130 interrupted
 
 examples:
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig              print what would be applied
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --apply      show changes, confirm, apply
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --apply --yes    in a script
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig -o json | jq '.obstacles'
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --hand-over dpu-host-0 --dry-run
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --hand-over dpu-host-0 --timeout 45m
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --hand-over --all --max-unavailable 10
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --take-back --selector rack=r7
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --list
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --workload shop/deployment/web
+  dpu-operator hosts {verb} dpu-host-0 --tenant-context tenant-1 --dry-run
+  dpu-operator hosts {verb} --selector rack=r7 --max-unavailable 10 --timeout 45m --tenant-context tenant-1
 """
+_WITHOUT_INFRA = " With -f, it does not need the infra cluster."
+_REMOVE_EPILOG = f"""\
+The exit code is 3 while a host is handed over, even partly.{_WITHOUT_INFRA}
+
+examples:
+  dpu-operator hosts remove --tenant-context tenant-1 --dry-run
+"""
+_WORKLOAD_EPILOG = """\
+The patch tolerates the hosts' taint, requests a virtual function and its network, and selects hosts that a DPU serves.
+A DaemonSet gets only the toleration. The workload then replaces its pods.
+
+examples:
+  dpu-operator hosts workload shop/deployment/web --tenant-context tenant-1
+  dpu-operator hosts workload shop/deployment/web --tenant-context tenant-1 --undo --dry-run
+"""
+SUMMARY = "prepare a tenant's hosts, and hand them over to their DPUs"
 
 
 def add(commands: Commands) -> None:
-    command = add_command(
-        commands,
-        "hosts",
-        summary="print or apply what a tenant needs for the hosts of its DPUs",
-        description="Print the objects that the tenant needs for its DPUs' hosts, or apply them as its administrator.",
-        epilog=_EPILOG,
-    )
-    add_both_clusters(command)
+    description = "Prepare the hosts of a tenant for their DPUs, hand them over, and take them back."
+    command = add_command(commands, "hosts", summary=SUMMARY, description=description, epilog=_EPILOG)
+    verbs = command.add_subparsers(required=True, metavar="VERB")
+    _add_list(_add_verb(verbs, "list", "show where each host stands", _LIST_EPILOG))
+    _add_prepare(_add_verb(verbs, "prepare", "apply what the tenant needs for the hosts of its DPUs", _PREPARE_EPILOG))
+    for verb, network, more in (
+        ("hand-over", "the network of their DPUs", ""),
+        ("take-back", "their own network back", _WITHOUT_INFRA),
+    ):
+        _add_move(_add_verb(verbs, verb, f"give hosts {network}", _MOVE_EPILOG.format(verb=verb, more=more)), verb)
+    _add_remove(_add_verb(verbs, "remove", "delete what prepare created, once no host depends on it", _REMOVE_EPILOG))
+    _add_workload(_add_verb(verbs, "workload", "let the pods of a workload run on hosts", _WORKLOAD_EPILOG))
+
+
+def _add_verb(verbs: Commands, name: str, summary: str, epilog: str) -> ArgumentParser:
+    description = f"{summary[0].upper()}{summary[1:]}."
+    return add_command(verbs, name, summary=summary, description=description, epilog=epilog)
+
+
+def _add_list(command: ArgumentParser) -> None:
+    _add_selector(command, "only the hosts")
+    command.add_argument("-w", "--watch", action="store_true", help="keep running, and print each host that changes")
+    add_resource(command)
+    add_output(command, "text", "json")
+    bind(command, ListOptions, list_hosts)
+
+
+def _add_prepare(command: ArgumentParser) -> None:
+    add_settings(command)
+    command.add_argument(
+        "--print", dest="print_as", choices=("yaml", "json"),
+        help="change nothing, and print the objects; json: one object with `objects`, `hosts`, `obstacles` and `notes`",
+    )  # fmt: skip
+    add_confirmation(command, "the changes")
+    add_resource(command)
+    bind(command, PrepareOptions, prepare)
+
+
+def _add_move(command: ArgumentParser, direction: str) -> None:
+    hosts = command.add_argument("hosts", metavar="HOST", nargs="*", type=non_empty, help="a node of the tenant")
+    completes(hosts, "hosts")
+    add_rollout(command)
+    if direction == "hand-over":
+        add_verification(command)
+    add_confirmation(command, "the checks and steps")
+    add_resource(command)
+    add_output(command, "text", "json")
+    command.set_defaults(direction=direction, verify=None, verify_label=[])
+    bind(command, MoveOptions, move)
+
+
+def _add_remove(command: ArgumentParser) -> None:
+    add_confirmation(command, "what would be deleted")
+    add_resource(command)
+    bind(command, ChangeOptions, remove)
+
+
+def _add_workload(command: ArgumentParser) -> None:
+    command.add_argument("workload", metavar="WORKLOAD", type=workload, help="such as shop/deployment/web")
+    command.add_argument("--undo", action="store_true", help="remove what the command has added")
+    add_confirmation(command, "the patch")
+    add_tenant_cluster(command)
+    bind(command, WorkloadOptions, _patch_workload)
+
+
+def add_confirmation(command: ArgumentParser, shown: str) -> None:
+    command.add_argument("--dry-run", action="store_true", help=f"change nothing, and show {shown}")
+    add_yes(command)
+
+
+def add_settings(command: ArgumentParser) -> None:
     command.add_argument(
         "--ip-forwarding", action="store_true",
         help="also let the tenant's nodes forward packets. A host's NodePorts need that in local gateway mode, or if\n"
@@ -71,22 +167,35 @@ def add(commands: Commands) -> None:
         help="from 4.23 on: prepare the hosts for this many primary user-defined networks. Each takes a virtual\n"
         "function of every host. It can change only while no host is handed over; default: unchanged, at first 0",
     )  # fmt: skip
-    what = command.add_mutually_exclusive_group()
-    what.add_argument("--apply", action="store_true", help="show what would change in the tenant, and apply it")
-    what.add_argument("--remove", action="store_true", help="delete what --apply created, once no host depends on it")
-    for option, text in (("--hand-over", "the network of their DPUs"), ("--take-back", "their own network back")):
-        what.add_argument(option, metavar="HOST", nargs="*", type=non_empty, action="extend", help=f"give hosts {text}")
-    what.add_argument("--list", action="store_true", help="show where each host stands")
+
+
+def add_rollout(command: ArgumentParser) -> None:
     which = command.add_mutually_exclusive_group()
-    which.add_argument("--all", action="store_true", help="instead of names: hand over or take back all hosts")
-    which.add_argument(
-        "-l", "--selector", metavar="LABELS", type=non_empty,
-        help="instead of names: the hosts whose Nodes match this label selector, such as rack=r7",
-    )  # fmt: skip
+    which.add_argument("--all", action="store_true", help="instead of names: all hosts")
+    _add_selector(which, "instead of names: the hosts")
     command.add_argument(
         "--max-unavailable", metavar="NUMBER", type=number(1),
-        help="how many hosts to hand over or take back at a time, after the first; default: 1",
+        help="how many hosts to move at a time, after the first; default: 1",
     )  # fmt: skip
+    command.add_argument(
+        "--timeout", metavar="DURATION", type=duration,
+        help="the time that each host may take, such as 90s, 45m or 1h30m; default: no limit",
+    )  # fmt: skip
+    command.add_argument(
+        "--allow-stranded", metavar="WORKLOAD", nargs="+", type=_stranded, action="extend", default=[],
+        help="go on although these workloads, such as shop/statefulset/db, are left Pending or without a\n"
+        "network; `all` accepts that for every workload",
+    )  # fmt: skip
+
+
+def _add_selector(command: "argparse._ActionsContainer", which: str) -> None:
+    command.add_argument(
+        "-l", "--selector", metavar="LABELS", type=non_empty,
+        help=f"{which} whose Nodes match this label selector, such as rack=r7",
+    )  # fmt: skip
+
+
+def add_verification(command: ArgumentParser) -> None:
     command.add_argument(
         "--verify", action=argparse.BooleanOptionalAction,
         help="test each host as `dpu-operator verify` does, before it is uncordoned; default: for several hosts,\n"
@@ -96,40 +205,13 @@ def add(commands: Commands) -> None:
         "--verify-label", metavar="KEY=VALUE", type=label, action="append", default=[],
         help="a label for the objects of the verification, if a policy requires one; can be repeated",
     )  # fmt: skip
-    command.add_argument(
-        "--allow-stranded", metavar="WORKLOAD", nargs="+", type=_stranded, action="extend", default=[],
-        help="go on although these workloads, such as shop/statefulset/db, are left Pending or without a\n"
-        "network; `all` accepts that for every workload",
-    )  # fmt: skip
-    command.add_argument(
-        "--dry-run", action="store_true",
-        help="change nothing: show the checks and steps of --hand-over or --take-back, or the changes of\n"
-        "--apply or --remove",
-    )  # fmt: skip
-    command.add_argument(
-        "--timeout", metavar="DURATION", type=duration,
-        help="the time that --hand-over or --take-back may take for each host, such as 90s, 45m or 1h30m;\n"
-        "default: no limit",
-    )  # fmt: skip
-    command.add_argument(
-        "--workload", metavar="WORKLOAD", type=_workload,
-        help="print the command that lets the pods of a workload, such as shop/deployment/web, run on hosts",
-    )  # fmt: skip
-    command.add_argument("--undo", action="store_true", help="with --workload: print the command that reverses it")
-    add_yes(command)
-    add_output(
-        command, "yaml", "json",
-        text="yaml: a stream of objects; json: one object with `objects`, `hosts`, `obstacles` and `notes`,\n"
-        "or the result of --list, --hand-over or --take-back",
-    )  # fmt: skip
-    command.set_defaults(action=partial(_run, command))
 
 
-def _workload(text: str) -> object:
-    from dpu_operator.commands.hosts.workload_patch import KINDS, workload  # noqa: PLC0415
+def workload(text: str) -> object:
+    from dpu_operator.commands.hosts.workload_patch import KINDS, parse  # noqa: PLC0415
 
     try:
-        return workload(text)
+        return parse(text)
     except (ValueError, KeyError):
         kinds = ", ".join(KINDS)
         raise argparse.ArgumentTypeError(
@@ -144,49 +226,31 @@ def _stranded(text: str) -> str:
     return text.lower()
 
 
-def _run(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
-    from dpu_operator.commands.hosts import host_list, hosts, move_hosts, remove, workload_patch  # noqa: PLC0415
+def list_hosts(options: ListOptions) -> int:
+    from dpu_operator.commands.hosts import host_list  # noqa: PLC0415
 
-    moves_hosts = arguments.hand_over is not None or arguments.take_back is not None
-    if problem := next(_conflicts(arguments, moves_hosts=moves_hosts), ""):
-        parser.error(problem)
-    if arguments.workload:
-        return workload_patch.main(arguments)
-    if arguments.remove:
-        return remove.main(arguments)
-    if arguments.list:
-        return host_list.main(arguments)
-    return move_hosts.main(arguments) if moves_hosts else hosts.main(arguments)
+    return host_list.main(options)
 
 
-def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[str]:
-    """Yield a message for each combination of options that is not valid."""
-    writes = arguments.apply or arguments.remove or moves_hosts
-    selects = arguments.all or arguments.selector is not None
-    if arguments.workload and (writes or arguments.list):
-        yield "--workload only prints a command: do not combine it with another action, such as --apply"
-    if arguments.verify is not None and arguments.hand_over is None:
-        yield "--verify and --no-verify are for --hand-over"
-    if arguments.verify_label and arguments.hand_over is None:
-        yield "--verify-label is for --hand-over"
-    if arguments.allow_stranded and not moves_hosts:
-        yield "--allow-stranded is for --hand-over and --take-back"
-    if arguments.undo and not arguments.workload:
-        yield "--undo is for --workload"
-    if moves_hosts and selects == bool(arguments.hand_over or arguments.take_back):
-        yield "--hand-over and --take-back need either the names of hosts, or --selector, or --all"
-    if selects and not (moves_hosts or arguments.list):
-        yield "--all and --selector are for --hand-over, --take-back and --list"
-    if arguments.output == "json" and (arguments.apply or arguments.remove):
-        yield "-o json is for the printed objects, and for --list, --hand-over and --take-back"
-    if writes and arguments.filename == "-" and not (arguments.yes or arguments.dry_run):
-        yield "the OVNKubeConfig takes up standard input, so you can't confirm: add --yes, or name a file"
-    settings = {
-        "--ip-forwarding": arguments.ip_forwarding,
-        "--primary-networks": arguments.primary_networks is not None,
-    }
-    if moves_hosts or arguments.list or arguments.remove:
-        yield from (f"{option} affects all hosts: use it with --apply" for option, given in settings.items() if given)
-    for option, value in (("--timeout", arguments.timeout), ("--max-unavailable", arguments.max_unavailable)):
-        if value is not None and not moves_hosts:
-            yield f"{option} is for --hand-over and --take-back"
+def prepare(options: PrepareOptions) -> int:
+    from dpu_operator.commands.hosts import hosts  # noqa: PLC0415
+
+    return hosts.main(options)
+
+
+def move(options: MoveOptions) -> int:
+    from dpu_operator.commands.hosts import move_hosts  # noqa: PLC0415
+
+    return move_hosts.main(options)
+
+
+def remove(options: ChangeOptions) -> int:
+    from dpu_operator.commands.hosts import remove as removal  # noqa: PLC0415
+
+    return removal.main(options)
+
+
+def _patch_workload(options: WorkloadOptions) -> int:
+    from dpu_operator.commands.hosts import workload_patch  # noqa: PLC0415
+
+    return workload_patch.main(options)

@@ -1,25 +1,23 @@
-"""Prints or applies the objects that a tenant needs for the hosts of its DPUs."""
+"""`dpu-operator hosts prepare`: applies or prints the objects that a tenant needs for the hosts of its DPUs."""
 
-import argparse
 import asyncio
 import datetime as dt
 from collections.abc import Iterable, Sequence
-from pathlib import Path
 
 from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.prompt import require_confirmation
-from dpu_operator.commands.common.tenant_admin import tenant_admin_access
-from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts import observe as observed
+from dpu_operator.commands.hosts import resource
 from dpu_operator.commands.hosts.model import HostSide, Obstacle
+from dpu_operator.commands.hosts.options import PrepareOptions
 from dpu_operator.commands.hosts.plan.changes import Change, changes, rebooting, unserved
 from dpu_operator.commands.hosts.plan.compose import HostsPlan, plan
 from dpu_operator.kinds import Obj, kind_of
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import map_at, name_of
 from dpu_shared import console
@@ -34,30 +32,30 @@ _NEVER_PRUNE = {
 """Keeps Argo CD (its docs/user-guide/sync-options.md) and Flux from deleting an object that has left the output."""
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: PrepareOptions) -> int:
     """Print or apply the objects. Return 3 if a host cannot be prepared."""
-    config = load_config(Path(arguments.filename))
-    tenant = tenant_admin_access(arguments.kubeconfig)
-    infra, side = asyncio.run(read_clusters(admin_access(arguments.infra, arguments.context or ""), tenant, config))
-    found = plan(infra, side, ip_forwarding=arguments.ip_forwarding, networks=arguments.primary_networks)
+    tenant = tenant_access(options)
+    config = resource.find(options, tenant)
+    infra, side = asyncio.run(read_clusters(infra_access(options), tenant, config))
+    found = plan(infra, side, ip_forwarding=options.ip_forwarding, networks=options.primary_networks)
     obstacles = (*found.obstacles, *unserved(found.objects, side))
     served = [obj for obj in found.objects if kind_of(obj) not in side.unserved]
     changed = changes(served, side.live)
     reboots = ", ".join(rebooting(changed, side.tenant.nodes))
-    if arguments.output == "json":
+    if options.print_as == "json":
         console.show_json(_as_json(found, obstacles))
     else:
         console.warn(*(obstacle.message for obstacle in obstacles), *found.notes)
         if not served:
             return 3
-        if not arguments.apply:
+        if options.print_as:
             console.show(*_comments(infra, tenant, found, reboots))
             console.show_document("".join(as_yaml(_protected(obj)) for obj in found.objects))
-        elif changed and arguments.dry_run:
+        elif changed and options.dry_run:
             _show(tenant, changed, reboots)
         elif changed:
             _show(tenant, changed, reboots)
-            require_confirmation(arguments, "Apply?")
+            require_confirmation("Apply?", yes=options.yes)
             asyncio.run(_write(tenant, changed))
             console.show(f"Applied {len(changed)} of {len(served)} objects. The others were up to date.")
         else:

@@ -1,6 +1,5 @@
-"""`dpu-operator hosts --hand-over` and `--take-back`: selects and checks the hosts, prompts, and runs the rollout."""
+"""`dpu-operator hosts hand-over` and `take-back`: selects and checks the hosts, prompts, and runs the rollout."""
 
-import argparse
 import asyncio
 import contextlib
 import os
@@ -8,20 +7,19 @@ import signal
 import sys
 from collections.abc import Callable, Sequence
 from functools import partial
-from pathlib import Path
 
+from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.prompt import require_confirmation
-from dpu_operator.commands.common.tenant_admin import tenant_admin_access
-from dpu_operator.commands.files.resource_file import load_config
-from dpu_operator.commands.hosts import observer, progress
+from dpu_operator.commands.hosts import observer, progress, resource
 from dpu_operator.commands.hosts.observer import Observer
+from dpu_operator.commands.hosts.options import MoveOptions
 from dpu_operator.commands.hosts.output import Output
 from dpu_operator.commands.hosts.plan.checks.placement import Placement
 from dpu_operator.commands.hosts.plan.workloads import list_names
 from dpu_operator.commands.hosts.rollout import Rollout
 from dpu_operator.commands.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
 from dpu_operator.kube.concurrency import map_concurrently
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.model.prose import natural
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
@@ -30,22 +28,23 @@ _LAST_OBSERVATION_TIMEOUT = 10.0
 _Connect = Callable[[], contextlib.AbstractAsyncContextManager[Observer]]
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: MoveOptions) -> int:
     """Check all hosts, prompt for confirmation, and carry out their transitions. Return the exit code."""
-    infra = None if arguments.hand_over is None else admin_access(arguments.infra, arguments.context or "")
-    config, tenant = load_config(Path(arguments.filename)), tenant_admin_access(arguments.kubeconfig)
-    connect, output = partial(observer.connect, config, tenant, infra), Output(arguments)
-    verify = True if output.several and arguments.verify is None else arguments.verify
-    transitions = asyncio.run(_check(connect, arguments, verify=verify))
-    max_unavailable = arguments.max_unavailable or 1
+    infra = infra_access(options) if options.direction == "hand-over" else None
+    tenant = tenant_access(options)
+    config = resource.find(options, tenant)
+    connect, output = partial(observer.connect, config, tenant, infra), Output(options)
+    verify = True if output.several and options.verify is None else options.verify
+    transitions = asyncio.run(_check(connect, options, verify=verify))
+    max_unavailable = options.max_unavailable or 1
     rollout = Rollout(
         transitions,
         max_unavailable=max_unavailable,
-        timeout=arguments.timeout,
-        accepted=arguments.allow_stranded,
-        verify_labels=dict(arguments.verify_label),
+        timeout=options.timeout,
+        accepted=options.allow_stranded,
+        verify_labels=dict(options.verify_label),
     )
-    if arguments.dry_run:
+    if options.dry_run:
         output.dry_run(transitions)
         return REJECTED if rollout.first_failure else 0
     # A failed check of one host must not keep another, which an interrupted command left under way, without a network.
@@ -56,7 +55,7 @@ def main(arguments: argparse.Namespace) -> int:
         return REJECTED
     if changing := [each for each in planned if each.changes_host]:
         output.intention(tenant.host, changing, max_unavailable)
-        require_confirmation(arguments, "Begin?")
+        require_confirmation("Begin?", yes=options.yes)
     failure = _run(connect, rollout, output)
     if failure:
         _report_failure(partial(observer.connect, config, tenant, None), rollout, output, failure)
@@ -66,15 +65,15 @@ def main(arguments: argparse.Namespace) -> int:
     return failure.code if failure else 0
 
 
-async def _check(connect: _Connect, arguments: argparse.Namespace, *, verify: bool | None) -> list[Transition]:
+async def _check(connect: _Connect, options: MoveOptions, *, verify: bool | None) -> list[Transition]:
     """Return the checked transitions of the selected hosts, in the order in which they start."""
     async with connect() as clusters:
-        names = list(dict.fromkeys(arguments.hand_over or arguments.take_back or ()))
-        names = names or await _select(clusters, arguments.selector)
+        names = list(dict.fromkeys(options.hosts))
+        names = names or await _select(clusters, options.selector)
         seen = await clusters.observe(names)
         transitions = [Transition(name, seen, verify=verify) for name in names]
         moving = [each.name for each in transitions if each.changes_host]
-        placement = Placement(seen, moving, await clusters.inventory.read(partial=True), arguments.allow_stranded)
+        placement = Placement(seen, moving, await clusters.inventory.read(partial=True), options.allow_stranded)
         await map_concurrently(lambda each: each.check(clusters, seen, placement), transitions)
     for each in transitions:
         if not (each.failure or each.phases or each.host.evicted):
@@ -86,7 +85,7 @@ async def _check(connect: _Connect, arguments: argparse.Namespace, *, verify: bo
 async def _select(clusters: Observer, selector: str | None) -> list[str]:
     """Return the hosts that match the selector, or all of them. A take-back knows only what the tenant shows."""
     seen = await clusters.observe()
-    names = list(seen.dpus if seen.infra else seen.marked_hosts)
+    names = sorted(seen.dpus if seen.infra else seen.marked_hosts, key=natural)
     if selector is None:
         console.warn(*(each.message for each in seen.plan.obstacles if not each.host and seen.plan.objects))
     else:
@@ -94,7 +93,7 @@ async def _select(clusters: Observer, selector: str | None) -> list[str]:
         names = [name for name in names if name in matching]
     if not names:
         problem = "The tenant has no hosts." if selector is None else f"No host matches the selector {selector}."
-        raise UserError(problem, "Run this command with --list to see the hosts.")
+        raise UserError(problem, "`dpu-operator hosts list` shows the hosts.")
     return names
 
 

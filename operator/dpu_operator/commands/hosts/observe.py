@@ -77,7 +77,7 @@ async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, L
         raise UserError(
             f"This account may not read {', '.join(dict.fromkeys(hidden or [NODE.plural]))} in the tenant "
             f"{cluster.access.host}.",
-            "Name the kubeconfig of the tenant's administrator with --kubeconfig.",
+            "Name the kubeconfig of the tenant's administrator with --tenant-kubeconfig.",
         )
     labelled = await once.listed(cluster, Ref(NAMESPACE, None, ""), labels=NAMESPACE_LABEL)
     live = {Ref(ref.kind, ref.namespace, name_of(obj)): obj for ref, each in found.items() for obj in each.objects}

@@ -1,10 +1,10 @@
-"""What `dpu-operator hosts --hand-over` and `--take-back` print before and after they run."""
+"""What `dpu-operator hosts hand-over` and `take-back` print before and after they run."""
 
-import argparse
 import math
 import shlex
 from collections.abc import Sequence
 
+from dpu_operator.commands.hosts.options import MoveOptions
 from dpu_operator.commands.hosts.plan.checks.result import Result
 from dpu_operator.commands.hosts.plan.standing import describe
 from dpu_operator.commands.hosts.plan.workloads import list_names
@@ -18,13 +18,12 @@ from dpu_shared import console
 class Output:
     """The output of one command line. With one host named, messages are about that host and not about a list."""
 
-    def __init__(self, arguments: argparse.Namespace) -> None:
-        self._arguments = arguments
-        self._hands_over = arguments.hand_over is not None
-        self._direction = "hand-over" if self._hands_over else "take-back"
-        self._names: list[str] = arguments.hand_over or arguments.take_back or []
-        self.several = len(self._names) != 1
-        self.json = arguments.output == "json"
+    def __init__(self, options: MoveOptions) -> None:
+        self._options = options
+        self._direction = options.direction
+        self._hands_over = options.direction == "hand-over"
+        self.several = len(options.hosts) != 1
+        self.json = options.output == "json"
         self.show = console.warn if self.json else console.show
         """Prints lines for people. They go to standard error if standard output is for JSON."""
 
@@ -76,10 +75,10 @@ class Output:
 
     def stopped(self, cause: Sequence[str], unfinished: Sequence[Transition], *, fresh: bool) -> None:
         """Print why the command stops, the state that hosts are left in, and how to continue or go back."""
-        own, opposite = ("--hand-over", "--take-back") if self._hands_over else ("--take-back", "--hand-over")
+        opposite = "take-back" if self._hands_over else "hand-over"
         stale = "" if fresh else " The tenant does not respond, so this may be out of date."
         console.warn(*cause, *(describe(each.host) + stale for each in unfinished))
-        console.warn(f"To continue: {self._command(own, self._selection())}")
+        console.warn(f"To continue: {self._command(self._direction, self._selection())}")
         if unfinished:
             console.warn(f"To go back:  {self._command(opposite, [quoted(each.name) for each in unfinished])}")
 
@@ -90,26 +89,33 @@ class Output:
             console.show_json({"direction": self._direction, "hosts": hosts})
 
     def _selection(self) -> list[str]:
-        arguments = self._arguments
-        words = [*map(quoted, self._names), *(["--all"] if arguments.all else [])]
-        if arguments.selector:
-            words.append(shlex.quote(f"--selector={arguments.selector}"))
-        if arguments.max_unavailable:
-            words.append(f"--max-unavailable={arguments.max_unavailable}")
-        if arguments.timeout:
-            words.append(f"--timeout={math.ceil(arguments.timeout)}s")
-        words += [shlex.quote(f"--allow-stranded={each}") for each in arguments.allow_stranded]
-        words += [f"--verify-label={key}={value}" for key, value in arguments.verify_label]
-        if arguments.verify is not None:
-            words.append("--verify" if arguments.verify else "--no-verify")
+        options = self._options
+        words = [*map(quoted, options.hosts), *(["--all"] if options.all else [])]
+        if options.selector:
+            words.append(shlex.quote(f"--selector={options.selector}"))
+        if options.max_unavailable:
+            words.append(f"--max-unavailable={options.max_unavailable}")
+        if options.timeout:
+            words.append(f"--timeout={math.ceil(options.timeout)}s")
+        words += [shlex.quote(f"--allow-stranded={each}") for each in options.allow_stranded]
+        words += [f"--verify-label={key}={value}" for key, value in options.verify_label]
+        if options.verify is not None:
+            words.append("--verify" if options.verify else "--no-verify")
         return words
 
-    def _command(self, option: str, selection: Sequence[str]) -> str:
-        words = ["dpu-operator", "hosts", "-f", self._arguments.filename, "--kubeconfig", self._arguments.kubeconfig]
-        for name in ("infra", "context"):
-            if value := getattr(self._arguments, name):
-                words += [f"--{name}", value]
-        return " ".join([shlex.join(words), option, *selection])
+    def _command(self, verb: str, selection: Sequence[str]) -> str:
+        options = self._options
+        given = {
+            "-f": options.filename,
+            "--tenant": options.tenant,
+            "--tenant-kubeconfig": options.tenant_kubeconfig,
+            "--tenant-context": options.tenant_context,
+            "--infra-kubeconfig": options.infra_kubeconfig,
+            "--infra-context": options.infra_context,
+        }
+        words = [word for option, value in given.items() if value for word in (option, value)]
+        words += ["--yes"] if options.yes else []
+        return " ".join(["dpu-operator hosts", verb, shlex.join(words), *selection])
 
 
 def _grouped(transitions: Sequence[Transition], result: Result) -> list[str]:

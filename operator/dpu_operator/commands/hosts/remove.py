@@ -1,14 +1,12 @@
-"""`dpu-operator hosts --remove`: deletes what `--apply` created, once no host depends on it."""
+"""`dpu-operator hosts remove`: deletes what `prepare` created, once no host depends on it."""
 
-import argparse
 import asyncio
-from pathlib import Path
 
+from dpu_operator.commands.common.access import tenant_access
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.prompt import require_confirmation
-from dpu_operator.commands.common.tenant_admin import tenant_admin_access
-from dpu_operator.commands.files.resource_file import load_config
-from dpu_operator.commands.hosts import observer
+from dpu_operator.commands.hosts import observer, resource
+from dpu_operator.commands.hosts.options import ChangeOptions
 from dpu_operator.commands.hosts.plan import removal
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.kinds import SRIOV_POLICY, Obj
@@ -17,9 +15,10 @@ from dpu_operator.kube.client import ApiError
 from dpu_shared import console
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: ChangeOptions) -> int:
     """Show what would be removed, prompt, and remove it. Return 3 if a host depends on it."""
-    config, tenant = load_config(Path(arguments.filename)), tenant_admin_access(arguments.kubeconfig)
+    tenant = tenant_access(options)
+    config = resource.find(options, tenant)
     seen = asyncio.run(_observe(config, tenant))
     if _is_rejected(seen):
         return 3
@@ -30,9 +29,9 @@ def main(arguments: argparse.Namespace) -> int:
     console.show(f"In the tenant {tenant.host} this", *(f"  {step}" for step in steps), removal.KEPT)
     if any(step.ref.kind == SRIOV_POLICY for step in steps):
         console.show("The SR-IOV network operator may drain the former hosts to remove their virtual functions.")
-    if arguments.dry_run:
+    if options.dry_run:
         return 0
-    require_confirmation(arguments, "Remove?")
+    require_confirmation("Remove?", yes=options.yes)
     return asyncio.run(_remove(config, tenant))
 
 

@@ -1,12 +1,16 @@
-"""`dpu-operator hosts --workload`: prints the command that gives a workload's pods a virtual function, or undoes it."""
+"""`dpu-operator hosts workload`: gives a workload's pods a virtual function, or undoes that."""
 
-import argparse
 import asyncio
 import json
 import shlex
 
+from dpu_operator.commands.common.access import tenant_access
 from dpu_operator.commands.common.infra_cluster import user_errors
-from dpu_operator.commands.common.tenant_admin import tenant_admin_access
+from dpu_operator.commands.common.options import TenantOptions
+from dpu_operator.commands.common.prompt import require_confirmation
+from dpu_operator.commands.files.yaml_text import as_yaml
+from dpu_operator.commands.hosts.hosts import MANAGER
+from dpu_operator.commands.hosts.options import WorkloadOptions
 from dpu_operator.commands.hosts.plan.names import ADMISSION
 from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE
 from dpu_operator.commands.hosts.plan.virtual_functions import (
@@ -16,8 +20,9 @@ from dpu_operator.commands.hosts.plan.virtual_functions import (
     build_reverse_patch,
     needs_policy,
 )
-from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, NAMESPACE, STATEFUL_SET
-from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, NAMESPACE, STATEFUL_SET, Obj
+from dpu_operator.kube.access import Access
+from dpu_operator.kube.client import Cluster
 from dpu_operator.model.fields import labels_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import once
@@ -30,7 +35,7 @@ KINDS = {kind.kind.lower(): kind for kind in (DEPLOYMENT, STATEFUL_SET, DAEMON_S
 _DAEMON_SET_POLICY = Ref(MUTATING_POLICY, None, ADMISSION[1])
 
 
-def workload(text: str) -> Ref:
+def parse(text: str) -> Ref:
     """Parse `<namespace>/<kind>/<name>`.
 
     Raises:
@@ -43,38 +48,65 @@ def workload(text: str) -> Ref:
     return Ref(KINDS[kind.lower().removesuffix("s")], namespace, name)
 
 
-def main(arguments: argparse.Namespace) -> int:
-    ref: Ref = arguments.workload
-    patch = json.dumps(asyncio.run(_patch(arguments.kubeconfig, ref, undo=arguments.undo)), separators=(",", ":"))
-    command = ["kubectl", "--kubeconfig", arguments.kubeconfig, "patch", ref.kind.kind.lower(), ref.name]
-    console.show(shlex.join([*command, "-n", str(ref.namespace), "-p", patch]))
+def main(options: WorkloadOptions) -> int:
+    """Show the patch, prompt, and apply it."""
+    access, ref = tenant_access(options), options.workload
+    workload, patch = asyncio.run(_read(access, ref, undo=options.undo))
+    if not asyncio.run(_apply(access, ref, workload, patch, dry_run=True)):
+        console.show(f"{ref} in the tenant {access.host} needs no change.")
+        return 0
+    console.show(f"In the tenant {access.host} this patches {ref}, which then replaces its pods:")
+    console.show_document(as_yaml(patch))
+    if not options.dry_run:
+        require_confirmation("Patch?", yes=options.yes)
+        asyncio.run(_apply(access, ref, workload, patch, dry_run=False))
+        console.show("Patched.")
     return 0
 
 
-async def _patch(kubeconfig: str, ref: Ref, *, undo: bool) -> object:
-    access = tenant_admin_access(kubeconfig)
+def print_command(tenant: TenantOptions, ref: Ref, *, undo: bool) -> int:
+    """Print the kubectl command that applies the patch."""
+    _, patch = asyncio.run(_read(tenant_access(tenant), ref, undo=undo))
+    given = {"--kubeconfig": tenant.tenant_kubeconfig, "--context": tenant.tenant_context}
+    command = ["kubectl", *(word for option, value in given.items() if value for word in (option, value))]
+    command += ["patch", ref.kind.kind.lower(), ref.name, "-n", str(ref.namespace)]
+    console.show(shlex.join([*command, "-p", json.dumps(patch, separators=(",", ":"))]))
+    return 0
+
+
+async def _read(access: Access, ref: Ref, *, undo: bool) -> tuple[Obj, Obj]:
+    """Return the workload and its patch."""
     with user_errors(access, f"get {ref.kind.plural}", which="tenant"):
         async with Cluster(access) as cluster:
-            try:
-                found = await cluster.get(ref)
-            except ApiError as error:
-                if error.status != 404:
-                    raise
+            found = await once.find(cluster, ref)
+            if found is None:
                 raise UserError(
                     f"The tenant {access.host} has no {ref}.",
                     "Write it as <namespace>/<kind>/<name>, such as shop/deployment/web.",
-                ) from None
+                )
             served = await _served_label(cluster)
             if undo:
-                return build_reverse_patch(found, served)
+                return found, build_reverse_patch(found, served)
             if needs_policy(found) and not (await once.listed(cluster, _DAEMON_SET_POLICY)).objects:
                 raise UserError(
                     f"{ref} has a pod network, and the tenant has no {_DAEMON_SET_POLICY} to give its pods a virtual "
                     "function on hosts only.",
-                    "From release 4.23 on, run this command with --apply. Before that, it can't run on hosts.",
+                    "From release 4.23 on, run `dpu-operator hosts prepare`. Before that, it can't run on hosts.",
                 )
             namespace = await once.seen(cluster, Ref(NAMESPACE, None, str(ref.namespace)))
-            return build_patch(found, served, primary_network=PRIMARY_LABEL in labels_of(namespace.object or {}))
+            primary = PRIMARY_LABEL in labels_of(namespace.object or {})
+            return found, build_patch(found, served, primary_network=primary)
+
+
+async def _apply(access: Access, ref: Ref, shown: Obj, patch: Obj, *, dry_run: bool) -> bool:
+    """Apply the patch, and return whether it changes the spec. `shown` is the workload that it was built from."""
+    with user_errors(access, f"patch {ref.kind.plural}", which="tenant"):
+        async with Cluster(access, manager=MANAGER) as cluster:
+            # The patch replaces all tolerations, so it must not undo a change that was made during the prompt.
+            if (await cluster.get(ref))["spec"] != shown["spec"]:
+                raise UserError(f"{ref} has just been changed, so it was not patched.", "Run the command again.")
+            patched = await cluster.merge_patch(ref, patch, strategic=True, dry_run=dry_run)
+    return bool(patched["spec"] != shown["spec"])
 
 
 async def _served_label(cluster: Cluster) -> Label:

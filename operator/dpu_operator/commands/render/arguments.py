@@ -2,7 +2,15 @@
 
 import argparse
 
-from dpu_operator.commands.common.arguments import Commands, add_command, add_host_configuration, add_output, non_empty
+from dpu_operator.commands.common.arguments import (
+    Commands,
+    add_command,
+    add_host_configuration,
+    add_output,
+    bind,
+    non_empty,
+)
+from dpu_operator.commands.render.options import RenderOptions
 
 _EPILOG = """\
 The objects are printed to standard output, after a summary in comments. Problems also go to standard error, and
@@ -48,10 +56,10 @@ def add(commands: Commands) -> None:
         "--private-keys", action=argparse.BooleanOptionalAction,
         help="show the private keys of central OVN, which `kubectl apply` needs; default: hidden on a terminal",
     )  # fmt: skip
-    command.set_defaults(action=_run)
+    bind(command, RenderOptions, _run)
 
 
-def _run(arguments: argparse.Namespace) -> int:
+def _run(options: RenderOptions) -> int:
     from dpu_operator.commands.render import render  # noqa: PLC0415
 
-    return render.main(arguments)
+    return render.main(options)

@@ -1,6 +1,5 @@
 """The entry point of `dpu-operator render`: load the folders, run the plan, and print it."""
 
-import argparse
 import base64
 import dataclasses
 import datetime as dt
@@ -13,6 +12,7 @@ from pathlib import Path
 from dpu_operator import plan as planning
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder, output
+from dpu_operator.commands.render.options import RenderOptions
 from dpu_operator.kinds import DELIVERIES, MACHINE_CONFIG_POOL, SECRET, Obj
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.model.planned import Apply, Condition, TenantPlan, Truth
@@ -40,14 +40,14 @@ _PLACEHOLDER_DIGEST = "sha256:" + 64 * "0"
 """The digest of placeholder images. It has a valid format, but cannot be mistaken for a real one."""
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: RenderOptions) -> int:
     """Print the objects. Return 3 if a problem would keep the DPUs from running."""
-    plan = _plan(arguments)
-    known = _offline_conditions(plan, arguments)
+    plan = _plan(options)
+    known = _offline_conditions(plan, options)
     problems = [c for c in known if c.status is not Truth.TRUE]
     # Files and `kubectl apply` need the keys, but other people may see a terminal.
-    private_keys = not sys.stdout.isatty() if arguments.private_keys is None else arguments.private_keys
-    if arguments.output == "json":
+    private_keys = not sys.stdout.isatty() if options.private_keys is None else options.private_keys
+    if options.output == "json":
         console.show_document(output.as_json(plan, private_keys=private_keys))
     else:
         # The folder replaces the kubeconfig, so valid credentials are not worth reporting.
@@ -68,17 +68,17 @@ def _missing_daemonset_error(plan: TenantPlan) -> UserError:
     return UserError(plan.obstacle.what, plan.obstacle.hint or where)
 
 
-def _plan(arguments: argparse.Namespace) -> TenantPlan:
-    if arguments.filename and not arguments.tenant:
+def _plan(options: RenderOptions) -> TenantPlan:
+    if options.filename and not options.tenant:
         raise UserError(
             "The objects of that OVNKubeConfig's tenant are missing.",
             "Name their folder with --tenant, or leave out -f to see the example.",
         )
     with importlib.resources.as_file(importlib.resources.files("dpu_operator") / "examples") as examples:
-        config = load_config(Path(arguments.filename) if arguments.filename else examples / "ovnkubeconfig.yaml")
-        tenant_dir = Path(arguments.tenant) if arguments.tenant else examples / "tenant-4.20"
+        config = load_config(Path(options.filename) if options.filename else examples / "ovnkubeconfig.yaml")
+        tenant_dir = Path(options.tenant) if options.tenant else examples / "tenant-4.20"
         tenant_objects = folder.load(tenant_dir, {config["spec"]["tenantNamespace"], SRIOV_NAMESPACE})
-        infra_dir = Path(arguments.infra) if arguments.infra else None if arguments.tenant else examples / "infra"
+        infra_dir = Path(options.infra) if options.infra else None if options.tenant else examples / "infra"
         spaces = {config["metadata"]["namespace"], INFRA_OVN_NAMESPACE}
         infra_objects = folder.load(infra_dir, spaces) if infra_dir else _default_pool(config)
     images = {"agent": f"example.com/dpu-agent@{_PLACEHOLDER_DIGEST}", **related_images(os.environ)}
@@ -91,7 +91,7 @@ def _plan(arguments: argparse.Namespace) -> TenantPlan:
         infra_objects,
         images=images,
         now=dt.datetime.now(dt.UTC),
-        delivery=DELIVERIES[arguments.host_configuration],
+        delivery=DELIVERIES[options.host_configuration],
     )
     tree = load_tree(os.environ)
     plan = planning.plan(infra, tenant, tree=tree)
@@ -128,9 +128,9 @@ def _base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
-def _offline_conditions(plan: TenantPlan, arguments: argparse.Namespace) -> list[Condition]:
+def _offline_conditions(plan: TenantPlan, options: RenderOptions) -> list[Condition]:
     """Return the conditions that can be evaluated from the given folders."""
-    unknown = ("NodesMapped",) if arguments.tenant and not arguments.infra else ()
+    unknown = ("NodesMapped",) if options.tenant and not options.infra else ()
     return [
         c
         for c in plan.conditions

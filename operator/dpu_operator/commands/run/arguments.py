@@ -2,7 +2,14 @@
 
 import argparse
 
-from dpu_operator.commands.common.arguments import Commands, add_command, add_host_configuration, add_infra_kubeconfig
+from dpu_operator.commands.common.arguments import (
+    Commands,
+    add_command,
+    add_host_configuration,
+    add_infra_cluster,
+    bind,
+)
+from dpu_operator.commands.run.options import RunOptions
 
 _CERTIFICATE = "/var/run/secrets/dpu-network-operator/metrics"
 """The directory where the Deployment mounts the metrics certificate."""
@@ -16,7 +23,7 @@ environment:
 
 examples:
   dpu-operator run --log-format json                     in the cluster, with the pod's own ServiceAccount
-  dpu-operator run --kubeconfig infra.kubeconfig         outside the cluster
+  dpu-operator run --infra-kubeconfig infra.kubeconfig   outside the cluster
 """
 
 
@@ -29,7 +36,7 @@ def add(commands: Commands) -> None:
         "already the leader, wait until it stops.",
         epilog=_EPILOG,
     )
-    add_infra_kubeconfig(command)
+    add_infra_cluster(command)
     add_host_configuration(command)
     command.add_argument("--log-format", choices=("text", "json"), default="text", help="default: text")
     command.add_argument("--verbose", action="store_true", help="enable debug logging")
@@ -45,7 +52,7 @@ def add(commands: Commands) -> None:
         "--metrics-certificate", metavar="DIR", default=_CERTIFICATE,
         help="directory with tls.crt and tls.key; metrics are served once both exist. Default: %(default)s",
     )  # fmt: skip
-    command.set_defaults(action=_run)
+    bind(command, RunOptions, _run)
 
 
 def _address(text: str) -> tuple[str, int]:
@@ -55,7 +62,7 @@ def _address(text: str) -> tuple[str, int]:
     return host.strip("[]"), int(port)
 
 
-def _run(arguments: argparse.Namespace) -> int:
+def _run(options: RunOptions) -> int:
     from dpu_operator.commands.run import run  # noqa: PLC0415
 
-    return run.main(arguments)
+    return run.main(options)

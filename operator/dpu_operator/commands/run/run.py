@@ -1,6 +1,5 @@
 """`dpu-operator run`: starts the operator with the settings from the command line and the environment."""
 
-import argparse
 import contextlib
 import os
 import re
@@ -8,6 +7,7 @@ import resource
 from pathlib import Path
 
 from dpu_operator import app
+from dpu_operator.commands.run.options import RunOptions
 from dpu_operator.kinds import DELIVERIES, OPERATOR_CONDITION
 from dpu_operator.kube.budget import MEMORY, MEMORY_VARIABLE, MIB
 from dpu_operator.kube.kubeconfig.admin_access import admin_access, admin_namespace
@@ -19,21 +19,21 @@ from dpu_operator.report import logs
 from dpu_shared.errors import UserError
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: RunOptions) -> int:
     """Run until SIGTERM. Return 0 after a clean shutdown, and 1 if another operator has taken over."""
-    logs.configure(style=arguments.log_format, verbose=arguments.verbose)
+    logs.configure(style=options.log_format, verbose=options.verbose)
     _allow_many_connections()
-    context = arguments.context or ""
-    access = admin_access(arguments.kubeconfig, context, lasting=True)
+    kubeconfig, context = options.infra_kubeconfig or os.environ.get("KUBECONFIG"), options.infra_context or ""
+    access = admin_access(kubeconfig, context, lasting=True)
     olm = os.environ.get("OPERATOR_CONDITION_NAME")
     return app.run(
         access=access,
         images=related_images(os.environ),
         tree=load_tree(os.environ),
-        liveness=arguments.liveness,
-        delivery=DELIVERIES[arguments.host_configuration],
-        metrics=Settings(arguments.metrics, Path(arguments.metrics_certificate)) if arguments.metrics else None,
-        olm=Ref(OPERATOR_CONDITION, admin_namespace(arguments.kubeconfig, context), olm) if olm else None,
+        liveness=options.liveness,
+        delivery=DELIVERIES[options.host_configuration],
+        metrics=Settings(options.metrics, Path(options.metrics_certificate)) if options.metrics else None,
+        olm=Ref(OPERATOR_CONDITION, admin_namespace(kubeconfig, context), olm) if olm else None,
         tenant_memory=_tenant_memory(),
     )
 

@@ -5,11 +5,15 @@ import argparse
 from dpu_operator.commands.common.arguments import (
     Commands,
     add_command,
-    add_infra_kubeconfig,
+    add_infra_cluster,
     add_output,
     add_tenant_filter,
+    bind,
+    completes,
     non_empty,
 )
+from dpu_operator.commands.status.options import ExplainOptions, StatusOptions
+from dpu_shared.completion import NAMES_COMMAND
 
 _STATUS_EPILOG = """\
 Problems of a whole tenant are printed first, on standard error. The exit code is 3 if a tenant, DPU or host is
@@ -39,6 +43,14 @@ def add(commands: Commands) -> None:
     _explain(commands)
 
 
+def add_names(commands: Commands) -> None:
+    """Add the hidden command that the completion scripts call."""
+    command = commands.add_parser(NAMES_COMMAND)
+    command.add_argument("kind", choices=("tenants", "hosts", "dpus", "nodes"))
+    command.add_argument("words", nargs="*")
+    command.set_defaults(action=_do_names)
+
+
 def _status(commands: Commands) -> None:
     command = add_command(
         commands,
@@ -48,12 +60,12 @@ def _status(commands: Commands) -> None:
         "The command only reads: infra with your kubeconfig, and the tenants with the operator's.",
         epilog=_STATUS_EPILOG,
     )
-    add_infra_kubeconfig(command)
+    add_infra_cluster(command)
     add_tenant_filter(command, "only the DPUs of that namespace or OVNKubeConfig")
     command.add_argument("--unwell", action="store_true", help="only the DPUs and hosts that are not healthy")
     command.add_argument("-w", "--watch", action="store_true", help="keep running, and print each line that changes")
     add_output(command, "text", "wide", "json", "yaml")
-    command.set_defaults(action=_do_status)
+    bind(command, StatusOptions, _do_status)
 
 
 def _explain(commands: Commands) -> None:
@@ -65,20 +77,27 @@ def _explain(commands: Commands) -> None:
         "The command only reads.",
         epilog=_EXPLAIN_EPILOG,
     )
-    command.add_argument("node", metavar="NODE", type=non_empty, help="the DPU, or its host in the tenant")
-    add_infra_kubeconfig(command)
+    node = command.add_argument("node", metavar="NODE", type=non_empty, help="the DPU, or its host in the tenant")
+    completes(node, "nodes")
+    add_infra_cluster(command)
     add_tenant_filter(command, "where to look for it; required if several tenants have a host of that name")
     add_output(command, "text", "json")
-    command.set_defaults(action=_do_explain)
+    bind(command, ExplainOptions, _do_explain)
 
 
-def _do_status(arguments: argparse.Namespace) -> int:
+def _do_status(options: StatusOptions) -> int:
     from dpu_operator.commands.status import status  # noqa: PLC0415
 
-    return status.main(arguments)
+    return status.main(options)
 
 
-def _do_explain(arguments: argparse.Namespace) -> int:
+def _do_explain(options: ExplainOptions) -> int:
     from dpu_operator.commands.status import explain  # noqa: PLC0415
 
-    return explain.main(arguments)
+    return explain.main(options)
+
+
+def _do_names(parsed: argparse.Namespace) -> int:
+    from dpu_operator.commands.status import names  # noqa: PLC0415
+
+    return names.main(parsed.kind, parsed.words)

@@ -1,15 +1,15 @@
 """`dpu-operator explain NODE`: the health record of one DPU or host, with its causes and their remedies."""
 
-import argparse
 import asyncio
 from collections.abc import Sequence
 
+from dpu_operator.commands.common.access import infra_access
+from dpu_operator.commands.status.options import ExplainOptions
 from dpu_operator.commands.status.plan.tenant import Tenant, as_data, is_transition
 from dpu_operator.commands.status.status import read_tenants
 from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.prose import listed
 from dpu_operator.model.shell import quoted
@@ -26,11 +26,11 @@ _MARKS = {
 }
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: ExplainOptions) -> int:
     """Print the record. Return 3 unless it is healthy or only waits for its hand-over."""
-    access = admin_access(arguments.kubeconfig, arguments.context or "")
-    tenant, record = find(asyncio.run(_read(access, arguments.tenant or "")), arguments.node)
-    if arguments.output == "json":
+    access = infra_access(options)
+    tenant, record = find(asyncio.run(_read(access, options.tenant or "")), options.node)
+    if options.output == "json":
         console.show_json(as_data(tenant, record, with_cause=True))
     else:
         console.show(*text(tenant, record))

@@ -1,6 +1,5 @@
 """`dpu-operator status`: prints one line for each DPU, with its health."""
 
-import argparse
 import asyncio
 import datetime as dt
 import gc
@@ -9,11 +8,12 @@ from typing import Any
 
 import yaml
 
+from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.status import fleet
+from dpu_operator.commands.status.options import StatusOptions
 from dpu_operator.commands.status.plan.tenant import Tenant, as_data, in_words, is_transition, observe
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.prose import listed, natural
 from dpu_operator.reasons import Reason
@@ -24,28 +24,28 @@ PACE = 5.0
 _COLUMNS = ("TENANT", "DPU", "HOST", "AGENT", "OVNKUBE", "LEASE", "HOST READY", "RELEASE", "WRONG")
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: StatusOptions) -> int:
     """Run the command. Return 3 unless all tenants, DPUs and hosts are healthy."""
-    if not arguments.watch:
+    if not options.watch:
         gc.disable()  # the process is short-lived, and with 1,000 DPUs collection takes a fifth of its time
-    code = asyncio.run(_show(arguments))
+    code = asyncio.run(_show(options))
     gc.freeze()  # skips the collection at exit, which would delay the prompt
     return code
 
 
-async def _show(arguments: argparse.Namespace) -> int:
-    access = admin_access(arguments.kubeconfig, arguments.context or "")
-    table = _Table(wide=arguments.output == "wide")
+async def _show(options: StatusOptions) -> int:
+    access = infra_access(options)
+    table = _Table(wide=options.output == "wide")
     async with Cluster(access) as cluster:
         while True:
-            tenants = await read_tenants(cluster, arguments.tenant or "")
+            tenants = await read_tenants(cluster, options.tenant or "")
             records = ((tenant, record) for tenant in tenants for record in tenant.records)
-            shown = [(tenant, record) for tenant, record in records if record.cause or not arguments.unwell]
-            if arguments.output in ("json", "yaml"):
-                _dump(_document(tenants, shown), arguments.output)
+            shown = [(tenant, record) for tenant, record in records if record.cause or not options.unwell]
+            if options.output in ("json", "yaml"):
+                _dump(_document(tenants, shown), options.output)
             else:
                 table.update(tenants, shown)
-            if not arguments.watch:
+            if not options.watch:
                 return 0 if all(map(is_healthy, tenants)) else 3
             await asyncio.sleep(PACE)
 

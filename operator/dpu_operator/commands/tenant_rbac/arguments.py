@@ -1,16 +1,16 @@
 """The command line of `dpu-operator tenant-rbac`."""
 
-import argparse
-
 from dpu_operator.commands.common.arguments import (
     Commands,
     add_command,
     add_filename,
-    add_infra_context,
+    add_infra_cluster,
     add_output,
     add_token_renewal,
+    bind,
     non_empty,
 )
+from dpu_operator.commands.tenant_rbac.options import RbacOptions
 
 _EPILOG = """\
 It defines two ServiceAccounts with minimal permissions in namespace dpu-network-operator of the tenant:
@@ -22,14 +22,14 @@ It defines two ServiceAccounts with minimal permissions in namespace dpu-network
   Print and apply it again after adding a host with a DPU. Without node identity, it is bound to the tenant's own
   role for ovnkube on nodes.
 
-The tenant nodes come from --node. --kubeconfig adds the hosts that are handed over or named in env-overrides, and warns
+The tenant nodes come from --node. --infra-kubeconfig adds the hosts that are handed over or in env-overrides, and warns
 about those that only a DPU claims. The release comes from --release or the resource's status; without either, 4.20 or
 later is assumed. The command writes nothing to any cluster. For tokens and kubeconfigs, see "Permissions in the tenant"
 in docs/install.md.
 
 examples:
   dpu-operator tenant-rbac -f config.yaml --node dpu-host-0 --node dpu-host-1 | kubectl apply -f -
-  dpu-operator tenant-rbac -f config.yaml --kubeconfig infra.kubeconfig       with the mapping of a running cluster
+  dpu-operator tenant-rbac -f config.yaml --infra-kubeconfig infra.kubeconfig   with the mapping of a running cluster
   dpu-operator tenant-rbac -f config.yaml --release 4.13                      central OVN, before node identity
   dpu-operator tenant-rbac -f config.yaml --node-identity off -o json
 """
@@ -47,13 +47,7 @@ def add(commands: Commands) -> None:
     command.add_argument(
         "--node", metavar="NAME", action="append", help="a tenant node whose host has a DPU; can be repeated"
     )
-    command.add_argument(
-        "--kubeconfig",
-        metavar="FILE",
-        type=non_empty,
-        help="the infra cluster's kubeconfig, to include the hosts that its DPUs serve",
-    )
-    add_infra_context(command)
+    add_infra_cluster(command, text="the infra cluster's kubeconfig, to include the hosts that its DPUs serve")
     command.add_argument(
         "--release", metavar="VERSION", type=non_empty, help="the tenant's release, such as 4.13 or 4.20.3"
     )
@@ -73,10 +67,10 @@ def add(commands: Commands) -> None:
     )  # fmt: skip
     add_token_renewal(command)
     add_output(command, "yaml", "json", text="yaml: a stream of objects; json: one List")
-    command.set_defaults(action=_run)
+    bind(command, RbacOptions, _run)
 
 
-def _run(arguments: argparse.Namespace) -> int:
+def _run(options: RbacOptions) -> int:
     from dpu_operator.commands.tenant_rbac import tenant_rbac  # noqa: PLC0415
 
-    return tenant_rbac.main(arguments)
+    return tenant_rbac.main(options)

@@ -1,22 +1,21 @@
 """The entry point of `dpu-operator tenant-rbac`: determine the tenant's release and nodes, and print the objects."""
 
-import argparse
 import asyncio
-import os
 import re
 from collections.abc import Collection
 from pathlib import Path
 
 import yaml
 
+from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
+from dpu_operator.commands.tenant_rbac.options import RbacOptions
 from dpu_operator.commands.tenant_rbac.plan import NodeRole, Purpose
 from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
@@ -37,32 +36,32 @@ from dpu_shared.errors import UserError
 _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: RbacOptions) -> int:
     """Print the objects. Return 3 if the DPUs' account has no permissions because no tenant node is known."""
-    config = load_config(Path(arguments.filename))
-    nodes = set(arguments.node or ())
+    config = load_config(Path(options.filename))
+    nodes = set(options.node or ())
     for name in nodes:
         if not _NODE_NAME.fullmatch(name):
             raise UserError(
                 f"{name[:60]!r} is not a valid node name.", "Use a name from `kubectl get nodes` in the tenant."
             )
     claimed: set[str] = set()
-    if arguments.kubeconfig or arguments.context:
-        access = admin_access(arguments.kubeconfig or os.environ.get("KUBECONFIG"), arguments.context or "")
+    if options.infra_kubeconfig or options.infra_context:
+        access = infra_access(options)
         config, confirmed, claimed = asyncio.run(_from_infra(access, config))
         nodes |= confirmed
-    release = arguments.release or text_at(config, "status", "tenantVersion")
+    release = options.release or text_at(config, "status", "tenantVersion")
     purpose = build_purpose(
         config,
         release,
         nodes,
-        node_identity=arguments.node_identity == "on",
-        card_macs=arguments.card_macs,
-        maintenance=arguments.maintenance,
-        token_renewal=arguments.renewal == "on",
+        node_identity=options.node_identity == "on",
+        card_macs=options.card_macs,
+        maintenance=options.maintenance,
+        token_renewal=options.renewal == "on",
     )
     objects = tenant_rbac.objects(purpose)
-    if arguments.output == "json":
+    if options.output == "json":
         console.show_json({"apiVersion": "v1", "kind": "List", "items": objects})
     else:
         console.show_document(yaml.safe_dump_all(objects, sort_keys=False, explicit_start=True))

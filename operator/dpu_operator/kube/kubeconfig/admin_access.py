@@ -137,9 +137,7 @@ def _select(paths: str | None, context: str) -> Obj | None:
         return None
     names = os.pathsep.join(map(str, named or [home]))
     if not files and len(named) != 1:
-        raise UserError(
-            f"There is no kubeconfig at {names}.", "Name the kubeconfig with --kubeconfig or in KUBECONFIG."
-        )
+        raise UserError(f"There is no kubeconfig at {names}.", "Name the kubeconfig in an option, or in KUBECONFIG.")
     current, entries = _merge(files or named)
     with _reported_for(names):
         context = context or current
@@ -310,7 +308,7 @@ def _reported_for(files: str) -> Iterator[None]:
         raise UserError(f"{files}: {error.message}", error.hint) from None
     except OSError as error:
         if error.filename == files:
-            problem, hint = f"The kubeconfig {files} can't be read", "Name another one with --kubeconfig."
+            problem, hint = f"The kubeconfig {files} can't be read", "Name another one."
         else:
             problem = f"{files}: The kubeconfig names the file {error.filename}, which can't be read"
             hint = "Correct the path in it, or the file's permissions."

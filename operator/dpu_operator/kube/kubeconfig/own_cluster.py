@@ -26,7 +26,7 @@ def pod_access(*, folder: Path = SERVICE_ACCOUNT_FOLDER) -> Access:
     if not host or not port:
         raise UserError(
             "There is no kubeconfig, and this command does not run in a pod.",
-            "Name the kubeconfig with --kubeconfig or in KUBECONFIG.",
+            "Name the kubeconfig with --infra-kubeconfig or in KUBECONFIG.",
         )
     try:
         ca = (folder / "ca.crt").read_bytes()

@@ -167,7 +167,7 @@ def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition
         names = ", ".join(allowed.refused[:3]) + (" and others" if len(allowed.refused) > 3 else "")
         what = f"The kubeconfig in {secret} may not impersonate {names}, which the tenant's node identity requires"
         # With `--node` for the new host alone, the printed role would lock out all other hosts.
-        command = "`dpu-operator tenant-rbac -f FILE --kubeconfig INFRA`, with --node for each new host"
+        command = "`dpu-operator tenant-rbac -f FILE --infra-kubeconfig FILE`, with --node for each new host"
         return _invalid(Reason.MAY_NOT_IMPERSONATE, f"{what}. {remedy(command)}.")
     if allowed.request_certificates is False:
         return _invalid(

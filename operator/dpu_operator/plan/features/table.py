@@ -73,7 +73,7 @@ FEATURES = (
             fails_at_start=True),
         Support(PRIMARY_NETWORKS_SINCE, Verdict.WORKS,
             "Each such network takes a management function on every host: prepare the hosts with the option "
-            "--primary-networks of `dpu-operator hosts`.",
+            "--primary-networks of `dpu-operator hosts prepare`.",
             "CNO commit f42c41c8a"),
     )),
     Feature("UDN count", "Too many primary networks",

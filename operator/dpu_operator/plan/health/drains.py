@@ -8,12 +8,12 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, full_name, is_ready, name_of, text_at
 from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
-from dpu_operator.plan.health.hosts import take_back_command
 from dpu_operator.plan.maintenance import gate
 from dpu_operator.plan.maintenance.cases import Case, Maintenance
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import drained_since, is_terminating
 from dpu_operator.plan.maintenance.steps import by_node
+from dpu_operator.plan.nodes.host_label import hosts_command
 from dpu_operator.reasons import Course, Reason, known_reason
 
 TIMEOUT = dt.timedelta(minutes=15)
@@ -122,7 +122,7 @@ def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str], now
     if case.stranded and (case.stage in _DOWN or queued):
         message = f"The host {host} has no network: {dpu} no longer serves it, but it is still labelled as a DPU host."
         blocked = f"{queued.dpu.name} waits for that. {_override(queued)}" if queued else ""
-        remedy = f"Run {take_back_command(host)}. {blocked}".strip()
+        remedy = f"Run {hosts_command('take-back', host)}. {blocked}".strip()
         return Fact(Subject.DRAIN, State.UNHEALTHY, message, Reason.HOST_WITHOUT_NETWORK, remedy)
     if case.stage is Stage.QUEUED:
         others = ", ".join([name for name in unavailable if name != host][:3])

@@ -15,11 +15,11 @@ from dpu_operator.plan.cluster_identity import recorded_id, tenant_id
 from dpu_operator.plan.delivery.pool_state import machine_state, quotable
 from dpu_operator.plan.nodes.host_label import (
     FAILED_CHECKS,
-    HOSTS_COMMAND,
     POOL_LABEL,
     PROGRESS,
     Progress,
     dpu_host_label,
+    hosts_command,
     is_for_hosts,
     supports_hosts_command,
 )
@@ -116,9 +116,7 @@ class Hosts:
     def _in_transition(self, node: Obj, direction: str) -> Fact:
         host, is_down = name_of(node), serving.is_not_ready(node)
         message = f"Node {host} is half way through its {direction}{', and has no network' if is_down else ''}."
-        hand_over = f"`{HOSTS_COMMAND} --hand-over {quoted(host)}`"
-        command = hand_over if direction == "hand-over" else take_back_command(host)
-        remedy = f"Unless it is still running, run {command} again."
+        remedy = f"Unless it is still running, run {hosts_command(direction, host)} again."
         fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HAND_OVER_INCOMPLETE, remedy)
         if is_down:
             return transient(fact, ready_deadline(node, HAND_OVER_TIMEOUT), self._now)
@@ -134,7 +132,7 @@ def _not_handed_over(node: Obj) -> Fact:
     host = name_of(node)
     if is_for_hosts(machine_state(node)[0]):
         message = f"Node {host} runs without Open vSwitch, but is not labelled as a DPU's host, so it has no network."
-        remedy = f"Run `{HOSTS_COMMAND} --apply`, and then the same with `--hand-over {quoted(host)}`."
+        remedy = f"Run {hosts_command('prepare')}, and then {hosts_command('hand-over', host)}."
         return Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HAND_OVER_INCOMPLETE, remedy)
     taken_back = "was taken back, and " * (text_at(node, "metadata", "annotations", PROGRESS) == Progress.TAKEN_BACK)
     if serving.is_not_ready(node):
@@ -154,7 +152,7 @@ def failed_verification(node: Obj) -> Fact | None:
     if not checks or text_at(node, "metadata", "annotations", PROGRESS) != Progress.HANDING_OVER:
         return None
     message = f"Node {host} failed its verification ({quotable(checks)})."
-    remedy = f"Run `{HOSTS_COMMAND} --hand-over {quoted(host)}`, which repeats it and shows the cause."
+    remedy = f"Run {hosts_command('hand-over', host)}, which repeats it and shows the cause."
     return Fact(Subject.HOST, State.UNHEALTHY, message, Reason.VERIFICATION_FAILED, remedy)
 
 
@@ -162,10 +160,6 @@ def ready_deadline(obj: Obj | None, grace_period: dt.timedelta) -> dt.datetime |
     """Return the end of a grace period that began when the Ready condition of a Node or pod last changed."""
     since = parse_time(text_at(condition(obj, "Ready"), "lastTransitionTime"))
     return since + grace_period if since else None
-
-
-def take_back_command(host: str) -> str:
-    return f"`{HOSTS_COMMAND} --take-back {quoted(host)}`"
 
 
 def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping, members: Sequence[Obj]) -> list[str]:
@@ -212,6 +206,6 @@ def without_dpu_fact(host: str) -> Fact:
     message = f"No DPU serves the tenant's node {host}, so its pods get no network."
     remedy = (
         f"Add its DPU to the pool and run `kubectl annotate node <DPU> {TENANT_NODE_ANNOTATION}={quoted(host)}`, "
-        f"or give it its own network: {take_back_command(host)}."
+        f"or give it its own network: {hosts_command('take-back', host)}."
     )
     return Fact(Subject.MAPPING, State.UNHEALTHY, message, Reason.HOST_WITHOUT_DPU, remedy)

@@ -4,6 +4,6 @@ A host has no network while its DPU is down. `gate` puts a pod with a finalizer 
 DPU until its host is empty. `cases` collects the state of each DPU and host from both clusters, `drain` derives a stage
 from that state, and `steps` turns the stages into writes. All state is kept on Kubernetes objects, so a restarted
 operator continues where the last one stopped. `reboots` handles pods that lost their network because a DPU rebooted
-without a drain. A host that still has its own network is drained by `dpu-operator hosts --hand-over` instead, and the
+without a drain. A host that still has its own network is drained by `dpu-operator hosts hand-over` instead, and the
 operator only passes that on to the agent.
 """

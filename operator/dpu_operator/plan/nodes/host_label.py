@@ -23,7 +23,6 @@ FAILED_CHECKS = "dpu.openshift.io/verification-failed"
 """Node annotation during a hand-over: the checks that failed in the host's last verification."""
 _HOSTS_COMMAND_SINCE = (4, 20)
 """The first release that `dpu-operator hosts` supports."""
-HOSTS_COMMAND = "dpu-operator hosts -f FILE --kubeconfig ADMIN"
 _RENDERED_FOR_HOSTS = re.compile(r"rendered-dpu-host(-[0-9a-f]+)?")
 _BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 
@@ -35,6 +34,12 @@ class Progress(enum.StrEnum):
     HANDED_OVER = "HandedOver"
     TAKING_BACK = "TakingBack"
     TAKEN_BACK = "TakenBack"
+
+
+def hosts_command(verb: str, host: str = "") -> str:
+    """Return a verb of `dpu-operator hosts` as a command in a message."""
+    command = f"dpu-operator hosts {verb} --tenant-kubeconfig ADMIN {quoted(host) if host else ''}"
+    return f"`{command.rstrip()}`"
 
 
 def is_in_transition(node: Obj) -> bool:
@@ -137,5 +142,5 @@ class HandOver:
             pair = "=".join(as_label(self._label))
             return f"{when}: drain it, then run `kubectl label node {quoted(name)} {quoted(pair)}` in the tenant."
         if HOST_LABEL not in map_at(node, "metadata", "labels"):
-            return f"Prepare it with `{HOSTS_COMMAND} --apply`. {when}: `{HOSTS_COMMAND} --hand-over {quoted(name)}`."
-        return f"{when}: `{HOSTS_COMMAND} --hand-over {quoted(name)}`."
+            return f"Prepare it with {hosts_command('prepare')}. {when}: {hosts_command('hand-over', name)}."
+        return f"{when}: {hosts_command('hand-over', name)}."

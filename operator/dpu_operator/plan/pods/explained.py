@@ -5,8 +5,7 @@ from dataclasses import dataclass, field
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import map_at
-from dpu_operator.model.shell import quoted
-from dpu_operator.plan.nodes.host_label import POOL_LABEL
+from dpu_operator.plan.nodes.host_label import POOL_LABEL, hosts_command
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR, Symptom
 from dpu_operator.reasons import Reason
 from dpu_shared.node_report import REACHED, NodeReport
@@ -41,8 +40,7 @@ class Served:
 def _host_ovs_hint(host: str) -> str:
     return (
         "If that pod finds no IPv4 address, either the card's port has no address of its own, or the host's own Open "
-        f"vSwitch is still on: `dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over {quoted(host or 'NODE')}` "
-        "switches it off"
+        f"vSwitch is still on: {hosts_command('hand-over', host or 'NODE')} switches it off"
     )
 
 

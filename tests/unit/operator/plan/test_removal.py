@@ -91,7 +91,7 @@ def test_host_stays_cordoned_until_its_label_is_removed():
     assert removal(world)[0].host_work.steps == ()
     drain_condition = condition(world, "HostDrainProceeds")
     assert (str(drain_condition.status), drain_condition.reason) == ("False", "HostWithoutNetwork")
-    assert "--take-back dpu-host-0`" in drain_condition.message
+    assert "take-back --tenant-kubeconfig ADMIN dpu-host-0`" in drain_condition.message
     assert drain_condition.message in condition(world, "MachineConfigApplied").message, (
         "`dpu-operator delete-all` prints that one"
     )

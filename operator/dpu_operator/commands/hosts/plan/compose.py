@@ -96,7 +96,8 @@ def _remarks(side: HostSide) -> Iterator[str]:
         namespaces = first_names(list(side.labelled_namespaces))
         yield (
             f"The label {virtual_functions.NAMESPACE_LABEL} of {namespaces} has no effect "
-            "before release 4.23. Use --workload until then, and run this command with --apply after the upgrade."
+            "before release 4.23. Use `dpu-operator hosts workload` until then, and run "
+            "`dpu-operator hosts prepare` after the upgrade."
         )
     if tenant_objects.blocks_device_plugin(side.live.get(SRIOV_CONFIG_REF)):
         yield (

@@ -50,7 +50,7 @@ class Observation:
 
     @cached_property
     def plan(self) -> compose.HostsPlan:
-        """What `--apply` would apply."""
+        """What `hosts prepare` would apply."""
         return compose.plan(self.infra, self.side) if self.infra else compose.HostsPlan()
 
     @cached_property

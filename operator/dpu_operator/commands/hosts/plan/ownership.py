@@ -1,4 +1,4 @@
-"""Distinguishes the objects that `--apply` created from an administrator's own, which `--remove` must not delete."""
+"""Distinguishes the objects that `hosts prepare` created from an administrator's own, which `hosts remove` keeps."""
 
 from collections.abc import Mapping
 

@@ -17,7 +17,7 @@ from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL, MELLANOX, SRIOV_NAMESPACE
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.pool_state import role_label
-from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, hosts_command
 from dpu_operator.plan.objects import PART_OF_LABEL
 
 _RANGE = re.compile(r"#\d+-\d+")
@@ -125,7 +125,7 @@ def leftovers(policies: Iterable[Obj], nodes: Collection[Obj], hosts: Collection
     in_pool = {name_of(node) for node in nodes if role_label(POOL) in map_at(node, "metadata", "labels")}
     found = [
         f"No DPU of this OVNKubeConfig is mapped to {name}. If no other DPU serves it, "
-        + (f"give it its own network with --take-back {name}, then " if name in in_pool else "")
+        + (f"give it its own network with {hosts_command('take-back', name)}, then " if name in in_pool else "")
         + f"remove its label: `kubectl label node {quoted(name)} {HOST_LABEL}-`."
         for name in sorted(groups.keys() - set(hosts))
     ]

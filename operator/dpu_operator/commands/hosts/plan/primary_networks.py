@@ -45,7 +45,7 @@ def obstacles(side: HostSide, functions: int) -> Iterator[Obstacle]:
         yield Obstacle(
             f"The hosts are prepared for {current - 1} primary networks. Another number reassigns virtual functions "
             f"that are in use on {list_names(list(served))}.",
-            "Run this command with --take-back --all first, and hand the hosts over again afterwards.",
+            "Run `dpu-operator hosts take-back --all` first, and hand the hosts over again afterwards.",
         )
     elif others := [name_of(node) for node in side.tenant.nodes if _SMART_NIC in labels_of(node)]:
         yield Obstacle(

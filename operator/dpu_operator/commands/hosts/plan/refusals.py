@@ -12,7 +12,7 @@ from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS, role_label, selects
-from dpu_operator.plan.nodes.host_label import dpu_host_label
+from dpu_operator.plan.nodes.host_label import dpu_host_label, hosts_command
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import Topology, detect
 
@@ -101,7 +101,8 @@ def _labelled_too_early(host: Host, tenant: TenantCluster) -> Obstacle | None:
     return Obstacle(
         f"{host.name} has the label {key} already, and no agent runs on its DPU {name_of(host.dpu)}, so it has no "
         "network.",
-        f"Give it its own network with --take-back {host.name}, and hand it over when the agent has reported.",
+        f"Give it its own network with {hosts_command('take-back', host.name)}, and hand it over when the agent "
+        "has reported.",
         host.name,
     )
 

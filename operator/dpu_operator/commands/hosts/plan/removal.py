@@ -1,4 +1,4 @@
-"""Plans the removal of what `--apply` created. It needs nothing from the infra cluster, which may be gone."""
+"""Plans the removal of what `hosts prepare` created. It needs nothing from the infra cluster, which may be gone."""
 
 from dataclasses import dataclass
 
@@ -50,7 +50,7 @@ def obstacle(seen: Observation) -> Obstacle | None:
     if dependent := [name for name in seen.marked_hosts if not take_back.is_complete(seen.host(name))]:
         return Obstacle(
             f"Nothing was removed, because these hosts do not have their own network: {list_names(dependent)}.",
-            "Run this command with --take-back --all first.",
+            "Run `dpu-operator hosts take-back --all` first.",
         )
     return None
 

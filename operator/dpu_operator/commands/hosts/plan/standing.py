@@ -1,4 +1,4 @@
-"""Where a host stands between its own network and that of its DPU, for `dpu-operator hosts --list`."""
+"""Where a host stands between its own network and that of its DPU, for `dpu-operator hosts list`."""
 
 import enum
 from dataclasses import dataclass
@@ -18,7 +18,7 @@ class Stage(enum.StrEnum):
 
     OWN_NETWORK = "OwnNetwork"
     PREPARED = "Prepared"
-    """It has its own network, and `--apply` has nothing left to do for it."""
+    """It has its own network, and `hosts prepare` has nothing left to do for it."""
     IN_PROGRESS = "InProgress"
     VERIFICATION_FAILED = "VerificationFailed"
     SERVED = "Served"

@@ -5,12 +5,15 @@ import re
 
 from dpu_operator.commands.common.arguments import (
     Commands,
-    add_both_clusters,
     add_command,
     add_output,
+    add_resource,
+    bind,
+    completes,
     duration,
     non_empty,
 )
+from dpu_operator.commands.hosts.verify.options import VerifyOptions
 
 _NAME = r"[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?"
 _LABEL = rf"([a-z0-9.-]{{1,253}}/)?{_NAME}=({_NAME})?"
@@ -34,8 +37,8 @@ end, also after Ctrl-C.
 exit codes: 0 no check failed; 1 an error; 3 a check failed; 130 interrupted
 
 examples:
-  dpu-operator verify -f config.yaml --kubeconfig tenant-admin.kubeconfig dpu-host-0
-  dpu-operator verify -f config.yaml --kubeconfig tenant-admin.kubeconfig dpu-host-0 dpu-host-1 -o json
+  dpu-operator verify dpu-host-0 --tenant-kubeconfig tenant-admin.kubeconfig
+  dpu-operator verify dpu-host-0 dpu-host-1 --tenant-context tenant-1 -o json
 """
 
 
@@ -47,8 +50,9 @@ def add(commands: Commands) -> None:
         description="Send real traffic from short-lived pods on a host, and report whether its DPU offloads it.",
         epilog=_EPILOG,
     )
-    command.add_argument("hosts", metavar="HOST", nargs="+", type=non_empty, help="a node of the tenant")
-    add_both_clusters(command)
+    hosts = command.add_argument("hosts", metavar="HOST", nargs="+", type=non_empty, help="a node of the tenant")
+    completes(hosts, "hosts")
+    add_resource(command, released_names=True)
     command.add_argument(
         "--timeout", metavar="DURATION", type=duration,
         help="how long to wait for a pod to start, such as 90s or 5m; default: 2m",
@@ -58,7 +62,7 @@ def add(commands: Commands) -> None:
         help="a label for the namespace and all objects in it, if a policy requires one; can be repeated",
     )  # fmt: skip
     add_output(command, "text", "json")
-    command.set_defaults(action=_run)
+    bind(command, VerifyOptions, _run)
 
 
 def label(text: str) -> tuple[str, str]:
@@ -68,7 +72,7 @@ def label(text: str) -> tuple[str, str]:
     return key, value
 
 
-def _run(arguments: argparse.Namespace) -> int:
+def _run(options: VerifyOptions) -> int:
     from dpu_operator.commands.hosts.verify import verify  # noqa: PLC0415
 
-    return verify.main(arguments)
+    return verify.main(options)

@@ -1,25 +1,23 @@
 """The entry point of `dpu-operator verify`, and the verification of one host."""
 
-import argparse
 import asyncio
 import dataclasses
 import datetime as dt
 import signal
 import sys
 from collections.abc import Mapping
-from pathlib import Path
 
 from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.infra_cluster import user_errors
-from dpu_operator.commands.common.tenant_admin import tenant_admin_access
-from dpu_operator.commands.files.resource_file import load_config
+from dpu_operator.commands.hosts import resource
 from dpu_operator.commands.hosts.plan.mapped import find_hosts
 from dpu_operator.commands.hosts.verify import diagnosis, offload, plan, traffic
 from dpu_operator.commands.hosts.verify.diagnosis import Flows, Line, Outcome
+from dpu_operator.commands.hosts.verify.options import VerifyOptions
 from dpu_operator.kinds import POD, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import Ref
@@ -70,16 +68,16 @@ def has_passed(lines: list[Line]) -> bool:
     return all(line.outcome is not Outcome.FAILED for line in lines)
 
 
-def main(arguments: argparse.Namespace) -> int:
+def main(options: VerifyOptions) -> int:
     """Verify each host in turn. Return 3 if a check has failed."""
-    config = load_config(Path(arguments.filename))
-    infra, tenant = admin_access(arguments.infra, arguments.context or ""), tenant_admin_access(arguments.kubeconfig)
+    tenant = tenant_access(options)
+    config, infra = resource.find(options, tenant), infra_access(options)
     try:
-        results = asyncio.run(_verify_all(infra, tenant, config, arguments))
+        results = asyncio.run(_verify_all(infra, tenant, config, options))
     except asyncio.CancelledError:
         return 128 + signal.SIGTERM
     passed = all(map(has_passed, results.values()))
-    if arguments.output == "json":
+    if options.output == "json":
         hosts = [
             {"name": host, "ok": has_passed(lines), "checks": [dataclasses.asdict(line) for line in lines]}
             for host, lines in results.items()
@@ -88,28 +86,26 @@ def main(arguments: argparse.Namespace) -> int:
     return 0 if passed else 3
 
 
-async def _verify_all(
-    infra: Access, tenant: Access, config: Obj, arguments: argparse.Namespace
-) -> dict[str, list[Line]]:
+async def _verify_all(infra: Access, tenant: Access, config: Obj, options: VerifyOptions) -> dict[str, list[Line]]:
     if task := asyncio.current_task():
         # Like Ctrl-C, SIGTERM cancels this task, which then deletes the temporary namespace.
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     results = {}
     async with Cluster(infra) as infra_client, Cluster(tenant) as tenant_client:
-        verifier = await _read_clusters(infra_client, tenant_client, config, arguments)
-        for host in arguments.hosts:
+        verifier = await _read_clusters(infra_client, tenant_client, config, options)
+        for host in options.hosts:
             plan.choose(verifier.tenant, host)  # reject a misspelled name before any pod is created
-        for host in dict.fromkeys(arguments.hosts):
+        for host in dict.fromkeys(options.hosts):
             if sys.stderr.isatty():
                 console.warn(f"Sending traffic from pods on {host} …")
             results[host] = await verifier.verify(host)
-            if arguments.output == "text":
+            if options.output == "text":
                 console.show(*(f"{each.outcome:<8} {host}  {each.check:<11} {each.message}" for each in results[host]))
     return results
 
 
 async def _read_clusters(
-    infra_client: Cluster, tenant_client: Cluster, config: Obj, arguments: argparse.Namespace
+    infra_client: Cluster, tenant_client: Cluster, config: Obj, options: VerifyOptions
 ) -> Verifier:
     with user_errors(infra_client.access, "list nodes and ovnkubeconfigs"):
         infra = await snapshot.infra_cluster(infra_client, config, now=dt.datetime.now(dt.UTC))
@@ -118,5 +114,5 @@ async def _read_clusters(
         tenant = await snapshot.tenant_cluster(tenant_client, namespace=namespace, card_macs=True)
     snapshot.require_tenant(tenant, infra)
     return Verifier(
-        infra_client, tenant_client, infra, tenant, arguments.timeout or plan.START_SECONDS, dict(arguments.label)
+        infra_client, tenant_client, infra, tenant, options.timeout or plan.START_SECONDS, dict(options.label)
     )

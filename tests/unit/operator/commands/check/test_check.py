@@ -325,5 +325,5 @@ def test_oversized_kubeconfig_is_not_read_to_the_end(monkeypatch):
     stream = io.BytesIO(b"#" * 3 * SIZE_LIMIT)
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(stream))
     with pytest.raises(UserError, match="larger than 1 MiB"):
-        check.main(argparse.Namespace(kubeconfig="-"))
+        check.main("-", None)
     assert stream.tell() == SIZE_LIMIT + 1

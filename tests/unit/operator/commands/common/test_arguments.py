@@ -10,7 +10,7 @@ HOSTS = "hosts -f config.yaml --kubeconfig admin"
 
 
 def parsed(line):
-    return cli._parser().parse_args(line.split())
+    return cli._parse(line.split())
 
 
 @pytest.mark.parametrize(

@@ -82,7 +82,7 @@ def test_selected_context_is_used_and_named_in_errors(command, capsys, servers):
 def test_empty_value_is_rejected_before_any_request(command, option, capsys, servers):
     option = "--infra" if command in {"check", "hosts"} and option == "--kubeconfig" else option
     code, _, err = run(capsys, command, *COMMANDS.get(command, ()), option, "")
-    assert (code, f"argument {option}: is empty" in err) == (2, True)
+    assert (code, f"{option}: is empty" in err) == (2, True)
     assert not any(server.callers for server in servers.values())
 
 

@@ -3,8 +3,13 @@
 import pytest
 import yaml
 
-from dpu_operator.commands.common.tenant_admin import tenant_admin_access
+from dpu_operator.commands.common.access import tenant_access
+from dpu_operator.commands.common.options import TenantOptions
 from dpu_shared.errors import UserError
+
+
+def tenant_admin_access(path):
+    return tenant_access(TenantOptions(tenant_kubeconfig=path))
 
 
 def kubeconfig(folder, user):

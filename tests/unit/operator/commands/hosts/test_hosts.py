@@ -167,7 +167,7 @@ def test_infra_kubeconfig_is_rejected_for_the_tenant(capsys, clusters):
     code, out, err = call(capsys)
     assert (code, out, is_error_with_hint(err)) == (1, "", True)
     assert "to the infra cluster itself" in err
-    assert "--kubeconfig" in err
+    assert "--tenant-kubeconfig" in err
 
 
 @pytest.mark.parametrize(

@@ -87,7 +87,7 @@ def test_node_labelled_as_a_dpu_is_rejected(clusters, label):
 
 def test_host_labelled_too_early_gets_take_back_advice(clusters):
     clusters.label("dpu-host-2", **{HOST_LABEL: ""})
-    assert "--take-back dpu-host-2" in host_rejection(clusters, "dpu-host-2")
+    assert "take-back --tenant-kubeconfig ADMIN dpu-host-2" in host_rejection(clusters, "dpu-host-2")
     clusters.annotate_dpu("dpu-2", **NodeReport(State.READY).to_annotations())
     assert clusters.plan().obstacles == ()
 

@@ -1,6 +1,5 @@
 """`dpu-operator status` between simulated clusters: three tenants with three DPUs each."""
 
-import argparse
 import asyncio
 import contextlib
 import copy
@@ -10,7 +9,8 @@ import re
 
 import pytest
 
-from dpu_operator.commands.status import explain, fleet, status
+from dpu_operator.commands.status import explain, fleet, names, status
+from dpu_operator.commands.status.options import StatusOptions
 from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, LEASE, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, POD, SECRET
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.leader import PLACE
@@ -84,7 +84,7 @@ class Clusters:
             secret["metadata"]["namespace"] = space
             self.infra.put(secret)
             self.tenants[f"{space}.example:6443"] = ApiServer(tenant_objects())
-        monkeypatch.setattr(status, "admin_access", lambda *_: None)
+        monkeypatch.setattr(status, "infra_access", lambda *_: None)
         monkeypatch.setattr(status, "Cluster", lambda _: self.infra)
         monkeypatch.setattr(fleet, "Cluster", lambda access, **_: self.tenants[access.host])
 
@@ -102,13 +102,8 @@ def clusters(monkeypatch):
     return Clusters(monkeypatch)
 
 
-def arguments(**given):
-    defaults = {"kubeconfig": None, "context": "", "tenant": "", "output": "text", "unwell": False, "watch": False}
-    return argparse.Namespace(**defaults | given)
-
-
 async def run_status(capsys, **given):
-    code = await status._show(arguments(**given))
+    code = await status._show(StatusOptions(**given))
     captured = capsys.readouterr()
     return code, captured.out, captured.err
 
@@ -210,7 +205,7 @@ async def test_progress_names_the_tenant_that_is_waited_for(clusters, capsys, mo
     shown = []
     monkeypatch.setattr(status.console, "progress", shown.append)
     held = RequestBlocker(clusters.tenant("tenant-2"), NODE)
-    command = asyncio.create_task(status._show(arguments()))
+    command = asyncio.create_task(status._show(StatusOptions()))
     await until(lambda: shown[-1:] == ["Reading tenant-2/cluster …"])
     held.release()
     assert await command == 0
@@ -274,7 +269,7 @@ async def test_infra_failure_midway_is_an_immediate_error(clusters, capsys, kind
 
 
 async def test_json_is_one_sorted_document(clusters, capsys):
-    assert await status._show(arguments(output="json")) == 0
+    assert await status._show(StatusOptions(output="json")) == 0
     found = json.loads(capsys.readouterr().out)
     assert [each["tenant"] for each in found["tenants"]] == [f"{space}/cluster" for space in SPACES]
     assert [each["dpu"] for each in found["dpus"]] == [
@@ -318,7 +313,7 @@ async def test_tenant_problem_goes_to_standard_error(clusters, capsys):
 
 async def test_watch_prints_only_changed_dpus(clusters, capsys, monkeypatch):
     monkeypatch.setattr(status, "PACE", 0.01)
-    watching = asyncio.create_task(status._show(arguments(watch=True)))
+    watching = asyncio.create_task(status._show(StatusOptions(watch=True)))
     out = ""
 
     def lines(number):
@@ -341,7 +336,7 @@ async def test_forbidden_nodes_are_an_error_with_a_hint(clusters):
     refusal = ApiError(403, "Forbidden", "nodes is forbidden")
     clusters.infra.refuse = lambda _, ref: refusal if ref.kind == NODE else None
     with pytest.raises(UserError, match="rejected the request") as error:
-        await status._show(arguments())
+        await status._show(StatusOptions())
     assert "list nodes" in error.value.hint
 
 
@@ -353,3 +348,19 @@ async def test_dpu_message_cannot_inject_terminal_controls(clusters, capsys, out
     assert code == 3
     assert "FAKE" in out or output == "text"
     assert all(line.isprintable() and not line.startswith("FAKE") for line in (out + err).split("\n"))
+
+
+@pytest.mark.parametrize(
+    ("kind", "expected"),
+    [
+        ("tenants", sorted(SPACES)),
+        ("hosts", ["dpu-host-0", "dpu-host-1", "dpu-host-2"]),
+        ("dpus", [f"{space}-dpu-{number}" for space in sorted(SPACES) for number in range(3)]),
+    ],
+)
+def test_names_for_completion_come_from_the_typed_cluster(clusters, monkeypatch, capsys, kind, expected):
+    used = []
+    monkeypatch.setattr(names, "infra_access", used.append)
+    monkeypatch.setattr(names, "Cluster", lambda _: clusters.infra)
+    assert names.main(kind, ["dpu-operator", "verify", "--infra-context", "=", "lab", "dpu"]) == 0
+    assert (capsys.readouterr().out.split(), used[0].infra_context) == (expected, "lab")

@@ -233,7 +233,7 @@ failure = [None]
 @pytest.fixture
 def infra(monkeypatch):
     monkeypatch.setattr(tenant_rbac, "Cluster", Infra)
-    monkeypatch.setattr(tenant_rbac, "admin_access", lambda *_: Access("https://infra.example:6443", ""))
+    monkeypatch.setattr(tenant_rbac, "infra_access", lambda *_: Access("https://infra.example:6443", ""))
     yield
     added.clear()
     failure[:] = [None]

@@ -223,13 +223,13 @@ def test_deletion_waits_for_previous_hosts_network():
     world = deleted()
     assert drains(world) == (
         "False The host host-0 has no network: dpu-0 no longer serves it, but it is still labelled as a DPU host. "
-        "Run `dpu-operator hosts -f FILE --kubeconfig ADMIN --take-back host-0`. dpu-1 waits for that. "
+        "Run `dpu-operator hosts take-back --tenant-kubeconfig ADMIN host-0`. dpu-1 waits for that. "
         f"To let dpu-1 go down anyway: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-1 --type=merge "
         """-p '{"metadata":{"finalizers":null}}'`."""
     )
     assert iterate(world) == []
     world.tenant.patch_now(Ref(NODE, None, "host-0"), {"metadata": {"labels": {POOL_LABEL: ""}}})
-    assert "ADMIN --take-back host-0`." in drains(world), "its own Open vSwitch is off"
+    assert "take-back --tenant-kubeconfig ADMIN host-0`." in drains(world), "its own Open vSwitch is off"
     world.run_event("label", "dpu-0", 0)
     assert iterate(world) == ["Patch host-0"]
     assert iterate(world) == ["Patch host-1"]

@@ -176,7 +176,7 @@ def test_host_without_dpu_has_a_record():
     faults.no_pod(seen)
     found = record(seen, HOST)
     assert (found.dpu, found.cause.reason, degraded(seen)) == ("", "HostWithoutDpu", "HostWithoutDpu")
-    assert f"--take-back {HOST}" in found.cause.remedy
+    assert f"take-back --tenant-kubeconfig ADMIN {HOST}" in found.cause.remedy
     assert seen.config["status"]["state"] == "HostWithoutDpu"
     patch_host(seen, at("metadata labels", {DPU_HOST_LABEL: None}))
     assert is_healthy(observed(seen))

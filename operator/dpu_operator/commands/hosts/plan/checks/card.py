@@ -49,7 +49,7 @@ def functions(host: HostState, port: Port) -> Iterator[Finding]:
     cause = "That container needs a Service, which the host does not reach before it has its virtual functions."
     if blocks_device_plugin(host.side.live.get(SRIOV_CONFIG_REF)):
         yield failed(
-            f"{DEVICE_PLUGIN_REF} has an init container. {cause} Run this command with --apply, which turns off the "
+            f"{DEVICE_PLUGIN_REF} has an init container. {cause} Run `dpu-operator hosts prepare`, which turns off the "
             f"feature gate {DEVICE_PLUGIN_GATE}."
         )
     else:

@@ -102,14 +102,14 @@ def _remedy(risk: Risk) -> str:
     if not risk.replica.works_on_workers:
         return (
             "Make room on a host that a DPU serves, or remove its virtual function: by its namespace's label, or with "
-            f"`--workload {quoted(risk.workload)} --undo`."
+            f"`dpu-operator hosts workload {quoted(risk.workload)} --undo`."
         )
     return f"{_prepare(risk)} Or make room for it on a worker without a DPU."
 
 
 def _prepare(risk: Risk) -> str:
     if _kind(risk.workload) in ("deployment", "statefulset", "daemonset", "cronjob"):
-        return f"`--workload {quoted(risk.workload)}` prints the command that prepares it for hosts."
+        return f"`dpu-operator hosts workload {quoted(risk.workload)}` prepares it for hosts."
     return "Prepare its pods for hosts, as docs/hosts.md#the-pods describes."
 
 

@@ -18,7 +18,7 @@ def findings(host: HostState, name: str, selected: Collection[str]) -> Iterator[
     """
     pool = host.pool(name)
     if not pool:
-        yield failed(f"The tenant has no MachineConfigPool {name}. Run this command with --apply first.")
+        yield failed(f"The tenant has no MachineConfigPool {name}. Run `dpu-operator hosts prepare` first.")
     elif dig(pool, "spec", "paused"):
         yield failed(f"MachineConfigPool {name} is paused. Resume it, or wait for the operator that paused it.")
     else:

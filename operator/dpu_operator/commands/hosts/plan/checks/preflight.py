@@ -83,7 +83,7 @@ def before_take_back(host: HostState, placement: Placement) -> list[Check]:
 
 
 def preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Iterator[Finding]:
-    """Check that the node is eligible as a host, and that `--apply` has nothing left to do for it."""
+    """Check that the node is eligible as a host, and that `hosts prepare` has nothing left to do for it."""
     # A host that is mapped but not among the plan's hosts has an obstacle of its own, or the whole tenant has one.
     obstacles = [each for each in plan.obstacles if each.host == host.name or not (each.host or plan.objects)]
     obstacles += unserved(plan.objects, host.side)
@@ -103,7 +103,7 @@ def preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Ite
             ]
         if change := next(iter(needed), None):
             state = "is out of date" if change.fields else "is missing"
-            yield failed(f"{change.ref} {state}. Run this command with --apply first, which shows what it changes.")
+            yield failed(f"{change.ref} {state}. Run `dpu-operator hosts prepare` first, which shows what it changes.")
 
 
 def _machine(host: HostState) -> Iterator[Finding]:
@@ -123,7 +123,7 @@ def _unmanaged_pods(host: HostState) -> Iterator[Finding]:
 def _daemon_sets(host: HostState) -> Iterator[Finding]:
     pods = workloads.daemon_set_pods(host)
     kept_off = [pod for pod in pods if not workloads.tolerates_taint(pod)]
-    allow = "`--workload NAMESPACE/daemonset/NAME` prints the command that adds the toleration."
+    allow = "`dpu-operator hosts workload NAMESPACE/daemonset/NAME` adds the toleration."
     has_policies = virtual_functions.has_policies(detect(host.side.tenant).minor)
     if names := workloads.list_daemon_sets(pod for pod in kept_off if not workloads.has_pod_network(pod)):
         yield warning(f"The taint will keep {names} off {host.name} once their running pods are replaced. {allow}")
@@ -165,7 +165,7 @@ def _mask(host: HostState) -> Iterator[Finding]:
     ours = host.side.live.get(MACHINE_CONFIG_REF)
     if ours is None or machine_config.masks_switch(ours):
         yield failed(
-            f"{masked}, and a worker's configuration does not remove the mask. Run this command with --apply first. "
+            f"{masked}, and a worker's configuration does not remove the mask. Run `dpu-operator hosts prepare` first. "
             f"That updates {MACHINE_CONFIG_REF} and reboots the hosts of MachineConfigPool {POOL}, one at a time."
         )
     else:

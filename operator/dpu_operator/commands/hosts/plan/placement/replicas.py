@@ -50,7 +50,7 @@ class Replica:
 
 
 def workload_name(obj: Obj, inventory: Inventory) -> str:
-    """Return `namespace/kind/name` of the topmost controller of a pod or workload, as `--workload` takes it."""
+    """Return `namespace/kind/name` of the topmost controller of a pod or workload, as `hosts workload` takes it."""
     top = [obj, *_controllers(obj, inventory)][-1]
     # An operator's resource is named only if it owns pods directly.
     owner = controller_of(top) if top["kind"] not in CONTROLLERS and not is_static(top) else {}

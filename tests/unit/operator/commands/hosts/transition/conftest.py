@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from dpu_operator.commands.hosts import host_readiness, hosts, observer, rollout
+from dpu_operator.commands.hosts import host_readiness, hosts, observer, resource, rollout
 from dpu_operator.commands.hosts.observe import POOLS
 from dpu_operator.observe.watches import dpu_permissions
 from tests.unit.operator.commands.hosts.transition.world import HOST, World
@@ -45,9 +45,15 @@ class Command:
         world.tenant.read_gate = self._observed
 
     def __call__(self, *options, code=None):
+        """Run the command with the flags of release 0.2.0."""
+        return self.exactly("-f", CONFIG, "--kubeconfig", "tenant", "--infra", "infra", *options, code=code)
+
+    def verb(self, *words, code=None):
+        return self.exactly(*words, "--tenant-kubeconfig=tenant", "--infra-kubeconfig=infra", code=code)
+
+    def exactly(self, *words, code=None):
         self._history.clear()
-        files = ("-f", CONFIG, "--kubeconfig", "tenant", "--infra", "infra")
-        outcome = Outcome(*run(self._capsys, "hosts", *files, *options))
+        outcome = Outcome(*run(self._capsys, "hosts", *words))
         assert code in (None, outcome.code), outcome
         return outcome
 
@@ -130,7 +136,7 @@ def command(bare, capsys, monkeypatch, tmp_path):
 
     for name in ("infra", "tenant"):
         (tmp_path / name).write_text(with_cluster(server=f"https://api.{name}.example:6443"), encoding="utf-8")
-    for module in (hosts, observer, host_readiness, dpu_permissions):
+    for module in (hosts, observer, resource, host_readiness, dpu_permissions):
         monkeypatch.setattr(module, "Cluster", connect)
     monkeypatch.setattr(rollout, "FIRST_INTERVAL", 0.0)
     monkeypatch.chdir(tmp_path)

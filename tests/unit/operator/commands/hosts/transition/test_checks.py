@@ -117,7 +117,7 @@ FAILURES = {
     ),
     "not prepared": (
         lambda w: w.tenant.remove(next(ref for ref in w.tenant.objects if ref.kind == SRIOV_POLICY)),
-        "dpu-management-ens1f0np0-8 is missing. Run this command with --apply first",
+        "dpu-management-ens1f0np0-8 is missing. Run `dpu-operator hosts prepare` first",
     ),
     "not mapped": (
         lambda w: (w.report(), w.annotate_dpu(DPU, **{"dpu.openshift.io/tenant-node": ""})),

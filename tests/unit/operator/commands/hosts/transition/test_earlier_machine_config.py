@@ -22,7 +22,7 @@ def test_only_a_hand_over_needs_apply(outdated, command):
     command.take_back()
     outdated.assert_own_network()
     assert outdated.reboots == ["worker"]
-    assert "Run this command with --apply first" in command.hand_over(code=3).err
+    assert "Run `dpu-operator hosts prepare` first" in command.hand_over(code=3).err
 
 
 def test_apply_reboots_the_host_once(outdated, command):

@@ -74,7 +74,7 @@ def test_webhook_rejects_a_dpu_that_keeps_its_own_id(masked, command):
 
 def test_stuck_hand_over_needs_apply_and_then_finishes(masked, command):
     masked.tenant.patch_now(SRIOV_CONFIG_REF, {"spec": {"featureGates": None}})
-    assert "Run this command with --apply first" in command.hand_over(code=3).err
+    assert "Run `dpu-operator hosts prepare` first" in command.hand_over(code=3).err
     command("--apply", code=0)
     command.hand_over()
     masked.settle()
@@ -141,7 +141,7 @@ def labelled_by_hand(bare):
 
 
 def test_hand_labelled_host_can_be_handed_over(labelled_by_hand, command):
-    assert "Run this command with --apply first" in command.hand_over(code=3).err
+    assert "Run `dpu-operator hosts prepare` first" in command.hand_over(code=3).err
     command("--apply", code=0)
     command.hand_over()
     labelled_by_hand.assert_served()

@@ -1,4 +1,4 @@
-"""`dpu-operator hosts --list` shows where each host stands."""
+"""`dpu-operator hosts list` shows where each host stands."""
 
 import json
 
@@ -15,7 +15,7 @@ def first_host(command):
 
 def test_state_follows_the_host(bare, command):
     state, message = first_host(command)
-    assert (state, "with --apply first" in message) == ("OwnNetwork", True)
+    assert (state, "hosts prepare` first" in message) == ("OwnNetwork", True)
     bare.prepare()
     assert first_host(command) == ("Prepared", "")
     command.interrupt_after(1)
@@ -57,7 +57,7 @@ def test_served_host_shows_what_an_upgrade_needs(world, command):
     command.hand_over()
     world.set_release("4.23.1")
     state, message = first_host(command)
-    assert (state, "dpu-virtual-functions is missing. Run this command with --apply" in message) == ("Served", True)
+    assert (state, "dpu-virtual-functions is missing. Run `dpu-operator hosts prepare" in message) == ("Served", True)
 
 
 def test_namespace_label_without_effect_is_reported(world, command):

@@ -112,8 +112,9 @@ def test_interrupt_prints_the_state_and_both_commands(world, command, writes, st
     assert cause == "Interrupted."
     assert described.startswith(f"{HOST} is partly handed over: ")
     assert described.endswith(state)
-    base = f"dpu-operator hosts -f {CONFIG} --kubeconfig tenant --infra infra"
-    assert (resume, back) == (f"To continue: {base} --hand-over {HOST}", f"To go back:  {base} --take-back {HOST}")
+    rest = f"-f {CONFIG} --tenant-kubeconfig tenant --infra-kubeconfig infra --yes {HOST}"
+    assert resume == f"To continue: dpu-operator hosts hand-over {rest}"
+    assert back == f"To go back:  dpu-operator hosts take-back {rest}"
 
 
 def test_sigterm_prints_the_state(world, command):

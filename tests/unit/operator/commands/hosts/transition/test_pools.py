@@ -187,4 +187,4 @@ def test_host_without_a_network_is_finished_with_an_outdated_machine_config(worl
     world.settle()
     world.api.patch(mco.CONFIG, "99-dpu-host-no-open-vswitch", {"spec": {"config": {"storage": None}}})
     command.hand_over()
-    assert "--apply first" in command("--hand-over", HOSTS[1], code=3).err
+    assert "hosts prepare` first" in command("--hand-over", HOSTS[1], code=3).err

@@ -175,7 +175,7 @@ def test_first_host_that_times_out_is_the_only_one_changed(world, command, clock
     world.break_dpu_pod("invalid encap IP")
     error = command(*ALL, "--timeout=15m", code=4).err
     assert error.startswith("dpu-host-0: Timed out after 900 s. Waiting for pod tenant-1/ovnkube-node-0")
-    assert error.endswith("--take-back dpu-host-0\n")
+    assert re.search("hosts take-back .* dpu-host-0\n$", error)
     assert world.states() == [MOVING, None, None, None]
 
 
@@ -201,7 +201,7 @@ def test_printed_command_resumes_after_an_interruption(world, command, writes):
     error = command(*ALL, code=130).err
     assert error.count("is partly handed over") == world.states().count(MOVING)
     history = record_states(world, command)
-    command(*shlex.split(re.search("To continue: dpu-operator hosts (.*)", error)[1]), code=0)
+    command.exactly(*shlex.split(re.search("To continue: dpu-operator hosts (.*)", error)[1]), code=0)
     assert most_at_once(history) <= 2
     assert world.states() == [OVER] * 4
     world.tenant.writes.clear()
@@ -212,7 +212,7 @@ def test_printed_command_resumes_after_an_interruption(world, command, writes):
 def test_printed_command_takes_back_the_unfinished_hosts(world, command):
     when(command, lambda: world.states().count(MOVING) == 2, command.press_ctrl_c)
     error = command(*ALL, code=130).err
-    command(*shlex.split(re.search("To go back: +dpu-operator hosts (.*)", error)[1]), code=0)
+    command.exactly(*shlex.split(re.search("To go back: +dpu-operator hosts (.*)", error)[1]), code=0)
     assert world.states() == [OVER, BACK, BACK, None]
 
 

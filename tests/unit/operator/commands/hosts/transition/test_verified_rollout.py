@@ -84,7 +84,7 @@ def test_no_interruption_skips_a_verification(world, command, writes):
 
 def test_command_to_continue_keeps_the_option(world, command):
     command.interrupt_after(1)
-    assert " --hand-over --all --no-verify\n" in command(*ALL, "--no-verify", code=130).err
+    assert " --yes --all --no-verify\n" in command(*ALL, "--no-verify", code=130).err
 
 
 def test_host_is_cordoned_during_its_verification(world, command):

@@ -1,0 +1,24 @@
+"""The typed options of `dpu-operator gather`."""
+
+import datetime as dt
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from dpu_operator.commands.common.options import InfraOptions, TenantOptions
+
+
+@dataclass(frozen=True, kw_only=True)
+class GatherOptions(InfraOptions, TenantOptions):
+    """The options of `gather`."""
+
+    dest: str | None
+    tenant: str | None
+    since: dt.timedelta | None
+    since_time: dt.datetime | None
+    dpu: Sequence[str]
+    max_dpus: int
+    log_mib: int
+    hide_names: bool
+
+    def conflicts(self) -> Iterator[str]:
+        yield from ()  # the tenant's administrator is optional

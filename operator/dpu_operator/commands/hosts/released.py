@@ -1,0 +1,114 @@
+"""The flags by which `dpu-operator hosts` selected its action before it had verbs. Each maps to one verb.
+
+They differ from the verbs in three ways: -f is required, there is no prompt without a terminal, and --workload prints a
+command instead of running it. They have a parser of their own, so that no flag can be mistaken for a verb's option.
+"""
+
+import argparse
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from dpu_operator.commands.common.arguments import (
+    Commands,
+    add_both_clusters,
+    add_command,
+    add_filename,
+    add_output,
+    non_empty,
+    typed,
+)
+from dpu_operator.commands.common.options import STDIN_IS_TAKEN, TenantOptions
+from dpu_operator.commands.common.prompt import is_unattended
+from dpu_operator.commands.hosts import arguments as verbs
+from dpu_operator.commands.hosts.options import ChangeOptions, ListOptions, MoveOptions, PrepareOptions
+
+
+def is_used(argv: Sequence[str]) -> bool:
+    """Return whether a command line has an option other than --help where `hosts` expects a verb."""
+    command, following, *_ = (*(argv[1:] if argv[:1] and argv[0].startswith("--d") else argv), "", "")
+    return command == "hosts" and following.startswith("-") and following not in ("-h", "--help")
+
+
+def add(commands: Commands) -> None:
+    command = add_command(
+        commands,
+        "hosts",
+        summary=verbs.SUMMARY,
+        description="The options of earlier releases. Without an action, this prints the objects of --apply.",
+        epilog="`dpu-operator hosts --help` lists the verbs that replace them.",
+    )
+    add_filename(command)
+    add_both_clusters(command, released_names=True)
+    what = command.add_mutually_exclusive_group()
+    for option, verb in (("--apply", "prepare"), ("--remove", "remove"), ("--list", "list")):
+        what.add_argument(option, action="store_true", help=f"like the verb {verb}")
+    for verb in ("hand-over", "take-back"):
+        what.add_argument(
+            f"--{verb}", metavar="HOST", nargs="*", type=non_empty, action="extend", help=f"like the verb {verb}"
+        )
+    command.add_argument(
+        "--workload", metavar="WORKLOAD", type=verbs.workload, help="print the patch of the verb workload as a command"
+    )
+    command.add_argument("--undo", action="store_true", help="with --workload: print the command that reverses it")
+    verbs.add_settings(command)
+    verbs.add_rollout(command)
+    verbs.add_verification(command)
+    verbs.add_confirmation(command, "the checks, steps or changes")
+    add_output(command, "yaml", "json")
+    command.set_defaults(action=partial(_run, command), tenant=None, watch=False)
+
+
+def _run(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
+    moves_hosts = arguments.hand_over is not None or arguments.take_back is not None
+    tenant = typed(TenantOptions, arguments)
+    if problem := next(tenant.conflicts(), "") or next(_conflicts(arguments, moves_hosts=moves_hosts), ""):
+        parser.error(problem)
+    if arguments.workload:
+        from dpu_operator.commands.hosts import workload_patch  # noqa: PLC0415
+
+        return workload_patch.print_command(tenant, arguments.workload, undo=arguments.undo)
+    if arguments.list:
+        return verbs.list_hosts(typed(ListOptions, arguments))
+    if not (arguments.apply or arguments.remove or moves_hosts):
+        return verbs.prepare(typed(PrepareOptions, arguments, print_as=arguments.output))
+    yes = is_unattended(yes=arguments.yes)
+    if arguments.apply:
+        return verbs.prepare(typed(PrepareOptions, arguments, yes=yes, print_as=None))
+    if arguments.remove:
+        return verbs.remove(typed(ChangeOptions, arguments, yes=yes))
+    direction = "take-back" if arguments.hand_over is None else "hand-over"
+    hosts = arguments.hand_over or arguments.take_back or []
+    return verbs.move(typed(MoveOptions, arguments, yes=yes, direction=direction, hosts=hosts))
+
+
+def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[str]:
+    """Yield a message for each combination of options that is not valid."""
+    writes = arguments.apply or arguments.remove or moves_hosts
+    selects = arguments.all or arguments.selector is not None
+    if arguments.workload and (writes or arguments.list):
+        yield "--workload only prints a command: do not combine it with another action, such as --apply"
+    if arguments.verify is not None and arguments.hand_over is None:
+        yield "--verify and --no-verify are for --hand-over"
+    if arguments.verify_label and arguments.hand_over is None:
+        yield "--verify-label is for --hand-over"
+    if arguments.allow_stranded and not moves_hosts:
+        yield "--allow-stranded is for --hand-over and --take-back"
+    if arguments.undo and not arguments.workload:
+        yield "--undo is for --workload"
+    if moves_hosts and selects == bool(arguments.hand_over or arguments.take_back):
+        yield "--hand-over and --take-back need either the names of hosts, or --selector, or --all"
+    if selects and not (moves_hosts or arguments.list):
+        yield "--all and --selector are for --hand-over, --take-back and --list"
+    if arguments.output == "json" and (arguments.apply or arguments.remove):
+        yield "-o json is for the printed objects, and for --list, --hand-over and --take-back"
+    if writes and arguments.filename == "-" and not (arguments.yes or arguments.dry_run):
+        yield STDIN_IS_TAKEN
+    settings = {
+        "--ip-forwarding": arguments.ip_forwarding,
+        "--primary-networks": arguments.primary_networks is not None,
+    }
+    if moves_hosts or arguments.list or arguments.remove:
+        yield from (f"{option} affects all hosts: use it with --apply" for option, given in settings.items() if given)
+    for option, value in (("--timeout", arguments.timeout), ("--max-unavailable", arguments.max_unavailable)):
+        if value is not None and not moves_hosts:
+            yield f"{option} is for --hand-over and --take-back"
