@@ -11,11 +11,11 @@ from dpu_operator.commands.delete_all import arguments as delete_all
 from dpu_operator.commands.gather import arguments as gather
 from dpu_operator.commands.hosts import arguments as hosts
 from dpu_operator.commands.hosts import released as released_hosts
-from dpu_operator.commands.hosts.verify import arguments as verify
 from dpu_operator.commands.render import arguments as render
 from dpu_operator.commands.run import arguments as run
 from dpu_operator.commands.status import arguments as status
 from dpu_operator.commands.tenant_rbac import arguments as tenant_rbac
+from dpu_operator.commands.verify import arguments as verify
 from dpu_shared import completion, console
 from dpu_shared.errors import UserError
 from dpu_shared.help_text import HelpFormatter

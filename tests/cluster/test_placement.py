@@ -7,11 +7,11 @@ from contextlib import aclosing
 import pytest
 
 from dpu_operator.apply.eviction import EvictionState, evict
-from dpu_operator.commands.hosts.inventory import InventoryReader
-from dpu_operator.commands.hosts.plan.checks import budgets
-from dpu_operator.commands.hosts.plan.placement import resources
-from dpu_operator.commands.hosts.plan.placement.replicas import Replica
-from dpu_operator.commands.hosts.plan.placement.scheduler import Scheduler
+from dpu_operator.hosts.inventory import InventoryReader
+from dpu_operator.hosts.plan.checks import budgets
+from dpu_operator.hosts.plan.placement import resources
+from dpu_operator.hosts.plan.placement.replicas import Replica
+from dpu_operator.hosts.plan.placement.scheduler import Scheduler
 from dpu_operator.kinds import POD
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access

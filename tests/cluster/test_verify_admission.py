@@ -7,8 +7,8 @@ import secrets
 import pytest
 import pytest_asyncio
 
-from dpu_operator.commands.hosts.verify import admission, plan, traffic
-from dpu_operator.commands.hosts.verify.diagnosis import traffic_lines
+from dpu_operator.hosts.verify import admission, plan, traffic
+from dpu_operator.hosts.verify.diagnosis import traffic_lines
 from dpu_operator.kinds import NAMESPACE, POD
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access

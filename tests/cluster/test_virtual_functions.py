@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from dpu_operator import cli
-from dpu_operator.commands.hosts.plan import virtual_functions
+from dpu_operator.hosts.plan import virtual_functions
 from tools.lab.cluster.client import name_of
 from tools.programs import binaries
 from tools.programs.waiting import eventually

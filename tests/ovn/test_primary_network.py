@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from dpu_operator.commands.hosts.plan.virtual_functions import NAMESPACE_LABEL, PRIMARY_LABEL
+from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL, PRIMARY_LABEL
 from dpu_operator.model.objects import RESOURCE_ANNOTATION
 from tests.ovn.real import workload
 from tests.ovn.real.cluster import HOST, WORKER

@@ -6,7 +6,7 @@ DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/development.md.
 import json
 from concurrent.futures import ThreadPoolExecutor
 
-from dpu_operator.commands.hosts.verify import offload, plan
+from dpu_operator.hosts.verify import offload, plan
 from tests.ovn.probe_pods import name_server
 from tests.ovn.real.cluster import DPU, HOST
 from tests.ovn.real.network import ip

@@ -7,8 +7,8 @@ import re
 
 import pytest
 
-from dpu_operator.commands.hosts.verify import plan, traffic
-from dpu_operator.commands.hosts.verify.diagnosis import Traffic, traffic_lines
+from dpu_operator.hosts.verify import plan, traffic
+from dpu_operator.hosts.verify.diagnosis import Traffic, traffic_lines
 from tests.ovn.pod import Machine
 from tests.ovn.probe_pods import Probe, name_server
 from tests.ovn.real.network import Router, configure_address, ip

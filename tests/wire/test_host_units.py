@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from dpu_operator.commands.hosts.plan.tenant_objects import no_open_vswitch
+from dpu_operator.hosts.plan.tenant_objects import no_open_vswitch
 from tools.lab.cluster import daemon_rules, mco_rules
 from tools.lab.hosts import workers
 

@@ -9,8 +9,8 @@ import pytest
 
 from dpu_operator import cli
 from dpu_operator.commands.check import check, prerequisites
-from dpu_operator.commands.common import snapshot
-from dpu_operator.commands.common.snapshot import Installed
+from dpu_operator.observe import snapshot
+from dpu_operator.observe.snapshot import Installed
 from dpu_operator.observe.watches import dpu_permissions
 from dpu_operator.plan.pods import admission
 from tests.unit.operator.server import ApiServer

@@ -11,16 +11,16 @@ from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_P
 from dpu_operator.commands.add_tenant.options import SetupOptions
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.common.access import infra_access, tenant_access
-from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.prompt import is_unattended, require_confirmation
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.commands.hosts.plan.changes import Change, changes
+from dpu_operator.hosts.plan.changes import Change, changes
 from dpu_operator.kinds import NODE, SERVICE_ACCOUNT, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import server_url
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.certificates import ca_bundle
+from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, Ref, ref_of

@@ -7,8 +7,8 @@ as that node's kubelet, and gets the Secrets and tokens of its pods. So a DPU's 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from dpu_operator.commands.hosts.plan.mapped import Host, find_hosts
-from dpu_operator.commands.hosts.plan.refusals import CONTROL_PLANE
+from dpu_operator.hosts.plan.mapped import Host, find_hosts
+from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import labels_of, list_at, name_of

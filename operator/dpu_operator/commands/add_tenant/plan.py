@@ -6,15 +6,15 @@ from dataclasses import dataclass, field
 from dpu_operator.commands.add_tenant.admission import Admission, Consent, decide
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
-from dpu_operator.commands.common.snapshot import OPERATOR, Installed
-from dpu_operator.commands.hosts.plan.changes import Change, changes
-from dpu_operator.commands.hosts.plan.mapped import find_hosts
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
+from dpu_operator.hosts.plan.changes import Change, changes
+from dpu_operator.hosts.plan.mapped import find_hosts
 from dpu_operator.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.objects import DPUS_ACCOUNT, OPERATOR_ACCOUNT, ref_of
+from dpu_operator.observe.snapshot import OPERATOR, Installed
 from dpu_operator.plan import cluster_identity
 from dpu_operator.plan.diff import differences
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings

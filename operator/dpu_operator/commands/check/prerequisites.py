@@ -13,9 +13,7 @@ from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.plan.features import change_line, feature_lines
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.check.plan.upgrade import lookups_needed, upgrade_lines
-from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.access import infra_access
-from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.status.plan.trouble import troubles
 from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES, Course
@@ -23,10 +21,11 @@ from dpu_operator.image_references import Lookup
 from dpu_operator.kinds import SECRET, Obj
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
+from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.health import State
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe import credentials, networks, once
+from dpu_operator.observe import credentials, networks, once, snapshot
 from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches import dpu_permissions, drain_permissions

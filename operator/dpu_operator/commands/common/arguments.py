@@ -17,6 +17,8 @@ _Options = TypeVar("_Options", bound=Options)
 _INFRA_KUBECONFIG = (
     "the infra cluster's kubeconfig; default: $KUBECONFIG, then ~/.kube/config, then the pod's ServiceAccount"
 )
+_NAME = r"[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?"
+_LABEL = rf"([a-z0-9.-]{{1,253}}/)?{_NAME}=({_NAME})?"
 _DURATION = re.compile(r"(?:([0-9]{1,5})d)?(?:([0-9]{1,6})h)?(?:([0-9]{1,8})m)?(?:([0-9]{1,9})(?:(?:\.[0-9]+)?s)?)?")
 
 
@@ -125,6 +127,13 @@ def non_empty(text: str) -> str:
     if not text.strip():
         raise argparse.ArgumentTypeError("is empty; check for an unset shell variable")
     return text
+
+
+def label(text: str) -> tuple[str, str]:
+    if not re.fullmatch(_LABEL, text, re.ASCII):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid label; use KEY=VALUE, such as team=network")
+    key, _, value = text.partition("=")
+    return key, value
 
 
 def number(least: int, most: int = 999_999_999) -> Callable[[str], int]:

@@ -12,8 +12,6 @@ from typing import Any
 
 from dpu_operator import __version__
 from dpu_operator.commands.common.access import infra_access, tenant_access
-from dpu_operator.commands.common.infra_cluster import user_errors
-from dpu_operator.commands.common.snapshot import OPERATOR
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.gather.destinations import Destination, check_unused, destination
 from dpu_operator.commands.gather.observe import objects, outputs
@@ -31,6 +29,7 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.leader import PLACE, Process
 from dpu_operator.kube.output import OutputLimits
+from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
 from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.health import Health
@@ -38,6 +37,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import counted
 from dpu_operator.observe import credentials
 from dpu_operator.observe.once import seen
+from dpu_operator.observe.snapshot import OPERATOR
 from dpu_shared import console
 from dpu_shared.errors import UserError
 from dpu_shared.safe_text import printable

@@ -13,11 +13,11 @@ from dpu_operator.commands.common.arguments import (
     bind,
     completes,
     duration,
+    label,
     non_empty,
     number,
 )
 from dpu_operator.commands.hosts.options import ChangeOptions, ListOptions, MoveOptions, PrepareOptions, WorkloadOptions
-from dpu_operator.commands.hosts.verify.arguments import label
 
 _EPILOG = """\
 Each verb acts as the tenant's administrator, and finds the tenant's OVNKubeConfig in the infra cluster. One that

@@ -4,12 +4,13 @@ import asyncio
 from collections import Counter
 from collections.abc import Sequence
 
+from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
-from dpu_operator.commands.hosts import observer, resource
-from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.options import ListOptions
-from dpu_operator.commands.hosts.plan import standing
-from dpu_operator.commands.hosts.plan.standing import Stage, Standing
+from dpu_operator.hosts import observer
+from dpu_operator.hosts.observer import Observer
+from dpu_operator.hosts.plan import standing
+from dpu_operator.hosts.plan.standing import Stage, Standing
 from dpu_operator.kinds import Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.model.prose import counted, natural

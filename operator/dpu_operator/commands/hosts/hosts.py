@@ -4,27 +4,26 @@ import asyncio
 import datetime as dt
 from collections.abc import Iterable, Sequence
 
-from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
-from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.commands.hosts import observe as observed
-from dpu_operator.commands.hosts import resource
-from dpu_operator.commands.hosts.model import HostSide, Obstacle
 from dpu_operator.commands.hosts.options import PrepareOptions
-from dpu_operator.commands.hosts.plan.changes import Change, changes, rebooting, unserved
-from dpu_operator.commands.hosts.plan.compose import HostsPlan, plan
+from dpu_operator.hosts import observe as observed
+from dpu_operator.hosts.model import HostSide, Obstacle
+from dpu_operator.hosts.plan.changes import Change, changes, rebooting, unserved
+from dpu_operator.hosts.plan.compose import HostsPlan, plan
+from dpu_operator.hosts.plan.names import MANAGER
 from dpu_operator.kinds import Obj, kind_of
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.observe import snapshot
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
-MANAGER = "dpu-operator-hosts"
-"""The field manager. It differs from the operator's, because an administrator owns what this command applies."""
 _NEVER_PRUNE = {
     "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",

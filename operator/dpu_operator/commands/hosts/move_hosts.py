@@ -8,16 +8,18 @@ import sys
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.prompt import require_confirmation
-from dpu_operator.commands.hosts import observer, progress, resource
-from dpu_operator.commands.hosts.observer import Observer
+from dpu_operator.commands.hosts import progress
 from dpu_operator.commands.hosts.options import MoveOptions
 from dpu_operator.commands.hosts.output import Output
-from dpu_operator.commands.hosts.plan.checks.placement import Placement
-from dpu_operator.commands.hosts.plan.workloads import list_names
-from dpu_operator.commands.hosts.rollout import Rollout
-from dpu_operator.commands.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
+from dpu_operator.hosts import observer
+from dpu_operator.hosts.observer import Observer
+from dpu_operator.hosts.plan.checks.placement import Placement
+from dpu_operator.hosts.plan.workloads import list_names
+from dpu_operator.hosts.rollout import Rollout
+from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.model.prose import natural
 from dpu_shared import console

@@ -5,10 +5,10 @@ import shlex
 from collections.abc import Sequence
 
 from dpu_operator.commands.hosts.options import MoveOptions
-from dpu_operator.commands.hosts.plan.checks.result import Result
-from dpu_operator.commands.hosts.plan.standing import describe
-from dpu_operator.commands.hosts.plan.workloads import list_names
-from dpu_operator.commands.hosts.transition import Transition
+from dpu_operator.hosts.plan.checks.result import Result
+from dpu_operator.hosts.plan.standing import describe
+from dpu_operator.hosts.plan.workloads import list_names
+from dpu_operator.hosts.transition import Transition
 from dpu_operator.kinds import Obj
 from dpu_operator.model.prose import counted
 from dpu_operator.model.shell import quoted

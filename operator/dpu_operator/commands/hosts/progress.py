@@ -4,8 +4,8 @@ import shutil
 import textwrap
 from collections.abc import Callable, Iterator, Sequence
 
-from dpu_operator.commands.hosts.rollout import Rollout
-from dpu_operator.commands.hosts.transition import Status, Transition
+from dpu_operator.hosts.rollout import Rollout
+from dpu_operator.hosts.transition import Status, Transition
 from dpu_shared import console
 from dpu_shared.safe_text import printable
 

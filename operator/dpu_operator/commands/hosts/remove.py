@@ -2,16 +2,17 @@
 
 import asyncio
 
+from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import tenant_access
-from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.prompt import require_confirmation
-from dpu_operator.commands.hosts import observer, resource
 from dpu_operator.commands.hosts.options import ChangeOptions
-from dpu_operator.commands.hosts.plan import removal
-from dpu_operator.commands.hosts.plan.observation import Observation
+from dpu_operator.hosts import observer
+from dpu_operator.hosts.plan import removal
+from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.kinds import SRIOV_POLICY, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError
+from dpu_operator.kube.user_errors import user_errors
 from dpu_shared import console
 
 

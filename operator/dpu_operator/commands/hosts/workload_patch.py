@@ -5,15 +5,13 @@ import json
 import shlex
 
 from dpu_operator.commands.common.access import tenant_access
-from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.options import TenantOptions
 from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.commands.hosts.hosts import MANAGER
 from dpu_operator.commands.hosts.options import WorkloadOptions
-from dpu_operator.commands.hosts.plan.names import ADMISSION
-from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE
-from dpu_operator.commands.hosts.plan.virtual_functions import (
+from dpu_operator.hosts.plan.names import ADMISSION, MANAGER
+from dpu_operator.hosts.plan.state import FULL_OVNKUBE
+from dpu_operator.hosts.plan.virtual_functions import (
     PRIMARY_LABEL,
     Label,
     build_patch,
@@ -23,6 +21,7 @@ from dpu_operator.commands.hosts.plan.virtual_functions import (
 from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, NAMESPACE, STATEFUL_SET, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.fields import labels_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import once

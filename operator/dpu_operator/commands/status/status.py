@@ -9,11 +9,11 @@ from typing import Any
 import yaml
 
 from dpu_operator.commands.common.access import infra_access
-from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.status import fleet
 from dpu_operator.commands.status.options import StatusOptions
 from dpu_operator.commands.status.plan.tenant import Tenant, as_data, in_words, is_transition, observe
 from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.prose import listed, natural
 from dpu_operator.reasons import Reason

@@ -4,8 +4,8 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.commands.common.snapshot import require_tenant
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.observe.snapshot import require_tenant
 from dpu_operator.plan.cluster_identity import accepting, tenant_id
 from dpu_shared.errors import UserError
 from tests.unit.operator.worlds import healthy

@@ -4,12 +4,12 @@ import enum
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dpu_operator.commands.common.snapshot import OPERATOR, Installed
 from dpu_operator.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import DrainPermissions, InfraCluster, RequiredPermissions, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.shell import quoted
+from dpu_operator.observe.snapshot import OPERATOR, Installed
 from dpu_operator.plan.conditions import drain_gate_ready, nodes_mapped, tenant_credentials_valid
 from dpu_operator.plan.conditions.machine_config_applied import not_built, not_rendered, pool_problem
 from dpu_operator.plan.delivery import agent_daemonset, pool_state

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from dpu_operator.commands.gather.plan.layout import machine_configs
 from dpu_operator.commands.gather.plan.missing import Group, Missing
-from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, SINGLE
+from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, SINGLE
 from dpu_operator.kinds import (
     CLUSTER_OPERATOR,
     CLUSTER_SERVICE_VERSION,

@@ -6,8 +6,8 @@ import pytest
 
 from dpu_operator.commands.add_tenant import plan
 from dpu_operator.commands.add_tenant.admission import Consent
-from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.observe.snapshot import Installed
 from dpu_operator.plan.cluster_identity import ACCEPT_ANNOTATION, tenant_id
 from dpu_shared.errors import UserError
 from tests.unit.operator.worlds import NAMESPACE, healthy

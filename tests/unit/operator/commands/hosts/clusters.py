@@ -2,10 +2,9 @@
 
 import asyncio
 
-from dpu_operator.commands.common import snapshot
-from dpu_operator.commands.hosts import observe as hosts
-from dpu_operator.commands.hosts.plan import compose
 from dpu_operator.commands.render import folder
+from dpu_operator.hosts import observe as hosts
+from dpu_operator.hosts.plan import compose
 from dpu_operator.kinds import (
     INFRASTRUCTURE,
     MACHINE_CONFIG_POOL,
@@ -15,6 +14,7 @@ from dpu_operator.kinds import (
     SRIOV_POLICY,
 )
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref, ref_of
+from dpu_operator.observe import snapshot
 from tests.unit.operator.commands.hosts.sriov_webhook import objection
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import EXAMPLES, NOW, TENANT_NAMESPACE, example_config

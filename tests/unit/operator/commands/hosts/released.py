@@ -1,6 +1,6 @@
 """What earlier releases have written to a tenant."""
 
-from dpu_operator.commands.hosts.plan.tenant_objects import no_open_vswitch
+from dpu_operator.hosts.plan.tenant_objects import no_open_vswitch
 
 
 def machine_config_of_0_2_0():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from dpu_operator.commands.hosts.plan import virtual_functions
+from dpu_operator.hosts.plan import virtual_functions
 
 SERVED = ("example.com/has-dpu", "yes")
 ON_HOSTS = {"key": "dpu.openshift.io/host", "operator": "Exists", "effect": "NoSchedule"}

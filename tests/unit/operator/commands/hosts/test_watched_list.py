@@ -5,8 +5,8 @@ from contextlib import aclosing
 
 import pytest
 
-from dpu_operator.commands.hosts.observe import NODES
-from dpu_operator.commands.hosts.watched_list import WatchedList
+from dpu_operator.hosts.observe import NODES
+from dpu_operator.hosts.watched_list import WatchedList
 from dpu_operator.kinds import NODE
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.clusters import Visibility

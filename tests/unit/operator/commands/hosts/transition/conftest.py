@@ -6,8 +6,10 @@ from dataclasses import dataclass
 
 import pytest
 
-from dpu_operator.commands.hosts import host_readiness, hosts, observer, resource, rollout
-from dpu_operator.commands.hosts.observe import POOLS
+from dpu_operator.commands.common import resource
+from dpu_operator.commands.hosts import hosts
+from dpu_operator.hosts import host_readiness, observer, rollout
+from dpu_operator.hosts.observe import POOLS
 from dpu_operator.observe.watches import dpu_permissions
 from tests.unit.operator.commands.hosts.transition.world import HOST, World
 from tests.unit.operator.hostile_kubeconfigs import with_cluster

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, NETWORK_REF, SRIOV_CONFIG_REF
+from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, NETWORK_REF, SRIOV_CONFIG_REF
 from dpu_operator.kinds import (
     CONFIG_MAP,
     INFRASTRUCTURE,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from dpu_operator.commands.hosts.plan import tenant_objects
-from dpu_operator.commands.hosts.plan.names import SRIOV_CONFIG_REF
+from dpu_operator.hosts.plan import tenant_objects
+from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.model.objects import ref_of
 from tests.unit.operator.commands.hosts.clusters import policy
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST

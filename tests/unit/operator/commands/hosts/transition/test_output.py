@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
-from dpu_operator.commands.hosts import rollout
-from dpu_operator.commands.hosts.plan.names import SRIOV_CONFIG_REF
+from dpu_operator.hosts import rollout
+from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.kinds import NODE
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.objects import Ref

@@ -2,7 +2,7 @@
 
 import pytest
 
-from dpu_operator.commands.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF
+from dpu_operator.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF
 from dpu_operator.kinds import SRIOV_POLICY
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.objects import RESOURCE_ANNOTATION

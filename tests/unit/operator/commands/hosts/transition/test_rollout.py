@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from dpu_operator.commands.hosts import rollout
-from dpu_operator.commands.hosts.plan.names import HOSTS_REF
+from dpu_operator.hosts import rollout
+from dpu_operator.hosts.plan.names import HOSTS_REF
 from dpu_operator.kinds import DISRUPTION_BUDGET, NODE, POD, SRIOV_NODE_STATE
 from dpu_operator.kube.errors import ApiError
 from tests.unit.operator.commands.hosts.clusters import obj

@@ -2,8 +2,8 @@
 
 import pytest
 
-from dpu_operator.commands.hosts.plan.changes import changes
-from dpu_operator.commands.hosts.plan.names import HOSTS_REF
+from dpu_operator.hosts.plan.changes import changes
+from dpu_operator.hosts.plan.names import HOSTS_REF
 from dpu_operator.kinds import DISRUPTION_BUDGET
 from dpu_operator.kube.errors import Unreachable
 from tests.unit.operator.commands.hosts.clusters import obj

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from dpu_operator.commands.common.infra_cluster import ClusterUnreachableError
-from dpu_operator.commands.hosts.verify.diagnosis import Line, Outcome
-from dpu_operator.commands.hosts.verify.plan import Check
+from dpu_operator.hosts.verify.diagnosis import Line, Outcome
+from dpu_operator.hosts.verify.plan import Check
+from dpu_operator.kube.user_errors import ClusterUnreachableError
 from dpu_shared.errors import UserError
 from tests.unit.operator.commands.hosts.transition.world import HOST
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from dpu_operator.commands.hosts import transition
-from dpu_operator.commands.hosts.plan.virtual_functions import NAMESPACE_LABEL, TOLERATION
+from dpu_operator.hosts import transition
+from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL, TOLERATION
 from dpu_operator.kinds import (
     CRON_JOB,
     DAEMON_SET,

@@ -8,9 +8,9 @@ import json
 
 import pytest
 
-from dpu_operator.commands.hosts.verify import plan, traffic
-from dpu_operator.commands.hosts.verify.diagnosis import Flows, Traffic, offload_line, traffic_lines
-from dpu_operator.commands.hosts.verify.plan import Check
+from dpu_operator.hosts.verify import plan, traffic
+from dpu_operator.hosts.verify.diagnosis import Flows, Traffic, offload_line, traffic_lines
+from dpu_operator.hosts.verify.plan import Check
 from dpu_operator.kinds import EVENT, NAMESPACE, POD, SERVICE
 from dpu_operator.kube.client import ApiError, Unreachable
 from dpu_operator.plan.nodes.host_label import PROGRESS

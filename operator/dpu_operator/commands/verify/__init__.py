@@ -1,0 +1,1 @@
+"""`dpu-operator verify`: the command line for `hosts.verify`."""

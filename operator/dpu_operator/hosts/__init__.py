@@ -1,0 +1,6 @@
+"""Prepares a tenant's hosts for their DPUs, and hands them over or takes them back.
+
+`observe` reads the tenant, and `plan` computes objects, checks and steps without any I/O. `rollout` decides when each
+host starts, and `transition` carries out the steps for one host. `observer` gives all of them one shared view of the
+clusters, so that the number of requests grows only linearly with the number of hosts.
+"""

@@ -1,0 +1,144 @@
+"""Observes both clusters again and again during a hand-over or take-back.
+
+The collections that grow with the cluster are listed once and then watched, and so are the tenant's settings during a
+rollout. Each observation then costs a few small requests, and two more for each host that is read in detail.
+"""
+
+import dataclasses
+import datetime as dt
+from collections import defaultdict
+from collections.abc import Collection, Mapping
+from contextlib import AbstractAsyncContextManager, aclosing
+
+from dpu_operator.hosts import host_readiness
+from dpu_operator.hosts.inventory import InventoryReader
+from dpu_operator.hosts.model import Inventory, Readiness
+from dpu_operator.hosts.observe import CARDS, NODES, POOLS, read_tenant, settings
+from dpu_operator.hosts.plan.names import MANAGER, POOL_REF
+from dpu_operator.hosts.plan.observation import Observation
+from dpu_operator.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.hosts.verify.diagnosis import Line
+from dpu_operator.hosts.verify.verifier import Verifier
+from dpu_operator.hosts.watched_list import WatchedList
+from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OVN_KUBE_CONFIG, POD, Obj
+from dpu_operator.kube.access import Access
+from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.concurrency import map_concurrently
+from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import map_at, name_of, text_at
+from dpu_operator.model.objects import Ref
+from dpu_operator.observe import clusters, once, snapshot
+from dpu_operator.observe.clusters import Listing
+from dpu_operator.observe.scope import OPERAND_SELECTOR, infra_node, operand_pod
+from dpu_operator.plan.delivery import pool_state
+from dpu_shared.errors import UserError
+
+
+def connect(config: Obj, tenant: Access, infra: Access | None) -> AbstractAsyncContextManager["Observer"]:
+    """Return an observer for `async with`. A take-back passes no `infra`, because that cluster may be gone."""
+    return aclosing(Observer(config, Cluster(tenant, manager=MANAGER), Cluster(infra) if infra else None))
+
+
+class Observer:
+    """Reads the clusters. Every method raises a UserError if one is unreachable or rejects a request."""
+
+    def __init__(self, config: Obj, tenant: Cluster, infra: Cluster | None) -> None:
+        self.tenant = tenant
+        self.inventory = InventoryReader(tenant)
+        self._infra = infra
+        self._config = config
+        self._tenant_lists = {ref: WatchedList(tenant, ref) for ref in (NODES, CARDS)}
+        self._infra_lists: dict[Ref, WatchedList] = {}
+        if infra is not None:
+            namespace = config["metadata"]["namespace"]
+            pods = WatchedList(infra, Ref(POD, namespace, ""), labels=OPERAND_SELECTOR, keep=operand_pod)
+            nodes = WatchedList(infra, NODES, keep=infra_node)
+            self._infra_lists = {NODES: nodes, Ref(POD, namespace, OPERAND_SELECTOR): pods}
+        self._rendered: dict[str, Obj] = {}
+        """Rendered MachineConfigs by name. They are large, and never change."""
+
+    async def aclose(self) -> None:
+        """Close the clients first. A watch that is closed on its own starts a TLS shutdown that outlives the loop."""
+        for cluster in filter(None, (self.tenant, self._infra)):
+            await cluster.close()
+        for each in (*self._tenant_lists.values(), *self._infra_lists.values()):
+            await each.aclose()
+        await self.inventory.aclose()
+
+    def watch_settings(self) -> None:
+        """Watch the tenant's settings from now on. That pays off only if many observations follow."""
+        for ref in settings(self._config["spec"]["tenantNamespace"]):
+            self._tenant_lists.setdefault(ref, WatchedList(self.tenant, ref))
+
+    async def observe(self, names: Collection[str] = ()) -> Observation:
+        """Read both clusters, and the pods and configurations of the named hosts."""
+        with user_errors(self.tenant.access, "read the whole cluster", which="tenant"):
+            listings = await map_concurrently(WatchedList.read, self._tenant_lists.values())
+            known = dict(zip(self._tenant_lists, listings, strict=True))
+            nodes = {name_of(node): node for node in known[NODES].objects}
+            present = [name for name in names if name in nodes]
+            # The watch may not have delivered this command's last write yet.
+            for listing in await map_concurrently(
+                lambda name: once.listed(self.tenant, Ref(NODE, None, name)), present
+            ):
+                nodes |= {name_of(node): node for node in listing.objects}
+            known[NODES] = known[NODES]._replace(objects=tuple(nodes.values()))
+            side = await read_tenant(self.tenant, namespace=self._config["spec"]["tenantNamespace"], known=known)
+            pods = await map_concurrently(self._pods_on, present)
+            if present:
+                current = {pool_state.machine_state(nodes[name])[0] for name in present}
+                await self._read_rendered({pool_state.target(side.live.get(POOL_REF, {})), *current})
+        infra = await self._read_infra(self._infra) if self._infra else None
+        if infra is not None:
+            snapshot.require_tenant(side.tenant, infra)
+        return Observation(side, nodes, dict(zip(present, pods, strict=True)), dict(self._rendered), infra)
+
+    async def readiness(self, host: HostState, dpu: ServingDpu, inventory: Inventory) -> tuple[ServingDpu, Readiness]:
+        """Read what the checks before a hand-over need in addition, including the permissions of the DPU."""
+        if self._infra is None:
+            raise TypeError("a hand-over needs the infra cluster")
+        with user_errors(self._infra.access, "read secrets and leases"):
+            infra, readiness = await host_readiness.observe(self._infra, self.tenant, dpu.infra, host, inventory)
+        return dataclasses.replace(dpu, infra=infra), readiness
+
+    async def verify(self, seen: Observation, host: str, labels: Mapping[str, str]) -> list[Line]:
+        """Send real traffic from a host that has been handed over, and return one line per check."""
+        if self._infra is None or seen.infra is None:
+            raise TypeError("a verification needs the infra cluster")
+        return await Verifier(self._infra, self.tenant, seen.infra, seen.side.tenant, labels=labels).verify(host)
+
+    async def matching(self, selector: str) -> set[str]:
+        """Return the names of the tenant's Nodes that match a label selector."""
+        with user_errors(self.tenant.access, "list nodes", which="tenant"):
+            try:
+                nodes, _ = await self.tenant.list(NODE, label_selector=selector, keep=infra_node)
+            except ApiError as error:
+                if error.status != 400:
+                    raise
+                raise UserError(
+                    f"The tenant rejected the selector: {error.message.rstrip('.')}.", "Write one such as rack=r7."
+                ) from None
+        return set(map(name_of, nodes))
+
+    async def _pods_on(self, node: str) -> tuple[Obj, ...]:
+        pods, _ = await self.tenant.list(POD, on_node=node)
+        return tuple(pods)
+
+    async def _read_rendered(self, names: set[str]) -> None:
+        for name in sorted(names - {"", *self._rendered}):
+            if found := (await once.seen(self.tenant, Ref(MACHINE_CONFIG, None, name))).object:
+                self._rendered[name] = found
+
+    async def _read_infra(self, api: Cluster) -> InfraCluster:
+        meta = self._config["metadata"]
+        resource = Ref(OVN_KUBE_CONFIG, meta["namespace"], meta["name"])
+        refs = (resource, POOLS, Ref(CONFIG_MAP, meta["namespace"], ""))
+        with user_errors(api.access, "list nodes and ovnkubeconfigs"):
+            source = defaultdict(Listing, {ref: await each.read() for ref, each in self._infra_lists.items()})
+            source.update(zip(refs, await map_concurrently(lambda ref: once.listed(api, ref), refs), strict=True))
+        live = source[resource].one(resource.name).object
+        meta = {**meta, "uid": text_at(live, "metadata", "uid")}
+        config = {**self._config, "metadata": meta, "status": map_at(live, "status")}
+        now = dt.datetime.now(dt.UTC)
+        return clusters.infra_cluster(source, config, others=(), delivery=snapshot.delivery(source), now=now)

@@ -1,0 +1,81 @@
+"""Describes what applying the objects would change in the tenant, for the confirmation prompt."""
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from dpu_operator.hosts.model import HostSide, Obstacle
+from dpu_operator.hosts.plan.names import POOL
+from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, Obj, kind_of
+from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.model.objects import Ref, ref_of
+from dpu_operator.plan.delivery.pool_state import role_label
+from dpu_operator.plan.diff import differences
+
+_SHOWN = 60
+"""Longer values are left out of a description, because their beginnings would look alike."""
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """An object that is missing or out of date."""
+
+    ref: Ref
+    object: Obj
+    fields: tuple[str, ...] = ()
+    """A description of each field that would change. Empty if the object is new."""
+
+    def __str__(self) -> str:
+        return f"changes {self.ref}: {'; '.join(self.fields)}" if self.fields else f"creates {self.ref}"
+
+
+def changes(objects: Iterable[Obj], live: Mapping[Ref, Obj]) -> tuple[Change, ...]:
+    """Return the objects that have to be written. Fields that the objects do not set are ignored."""
+    found = []
+    for obj in objects:
+        ref = ref_of(obj)
+        there = live.get(ref)
+        fields = () if there is None else tuple(_describe_field(*each) for each in differences(obj, there))
+        if there is None or fields:
+            found.append(Change(ref, obj, fields))
+    return tuple(found)
+
+
+def _describe_field(path: str, have: Any, want: Any) -> str:
+    new, old = json.dumps(want), json.dumps(have)
+    if max(len(new), len(old)) > _SHOWN:
+        return f"{path} is {'added' if have is None else 'replaced'}"
+    return f"{path} is {new}" + ("" if have is None else f", was {old}")
+
+
+def rebooting(found: Iterable[Change], nodes: Iterable[Obj]) -> tuple[str, ...]:
+    """Return the nodes that the changes reboot: the members of the hosts' pool, if its configuration changes."""
+    if not any(map(_changes_configuration, found)):
+        return ()
+    return tuple(sorted(name_of(node) for node in nodes if role_label(POOL) in map_at(node, "metadata", "labels")))
+
+
+def _changes_configuration(change: Change) -> bool:
+    if change.ref.kind not in (MACHINE_CONFIG, MACHINE_CONFIG_POOL):
+        return False
+    return not change.fields or any(each.startswith("spec.") for each in change.fields)
+
+
+def unserved(objects: Iterable[Obj], side: HostSide) -> tuple[Obstacle, ...]:
+    """Return an obstacle for each kind that the tenant does not serve, naming the component that provides it."""
+    missing = dict.fromkeys(kind for obj in objects if (kind := kind_of(obj)) in side.unserved)
+    return tuple(
+        Obstacle(
+            f"The tenant does not know the type {kind.kind}.",
+            f"Install {_PROVIDERS.get(kind.group, 'the component that provides it')}, and run this again.",
+        )
+        for kind in missing
+    )
+
+
+_PROVIDERS = {
+    "sriovnetwork.openshift.io": "the SR-IOV Network Operator",
+    "k8s.cni.cncf.io": "Multus, which is part of OpenShift",
+    "machineconfiguration.openshift.io": "the machine-config-operator, which is part of OpenShift",
+}

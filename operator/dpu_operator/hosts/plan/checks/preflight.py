@@ -1,0 +1,181 @@
+"""The checks of a hand-over and of a take-back."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from dpu_operator.hosts.model import Readiness
+from dpu_operator.hosts.plan import machine_config, refusals, steps, take_back, virtual_functions, workloads
+from dpu_operator.hosts.plan.changes import changes, unserved
+from dpu_operator.hosts.plan.checks import card, dpus, features, pools
+from dpu_operator.hosts.plan.checks.placement import Placement
+from dpu_operator.hosts.plan.checks.result import Check, Finding, Result, check, failed, pending, warning
+from dpu_operator.hosts.plan.compose import HostsPlan
+from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
+from dpu_operator.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.kinds import MACHINE_CONFIG, MUTATING_POLICY, NODE, SRIOV_NODE_STATE
+from dpu_operator.model.fields import name_of
+from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.nodes.host_label import is_in_transition
+from dpu_operator.plan.reports import report_on
+from dpu_operator.plan.tenant.topology import detect
+
+
+def before_hand_over(
+    host: HostState, dpu: ServingDpu | None, plan: HostsPlan, readiness: Readiness, placement: Placement
+) -> list[Check]:
+    """Check everything that can be known while the host still has its own network."""
+    name, port, inventory = host.name, dict(plan.ports).get(host.name), placement.inventory
+    tenant = (failed(obstacle.message) for obstacle in refusals.tenant_obstacles(host.side))
+    basics = check("tenant", tenant, "The tenant supports hosts with DPUs.")
+    if basics[0].result is Result.OK:
+        basics += check("preparation", preparation(host, dpu, plan), f"The tenant is prepared for {name}.")
+    if dpu is None or port is None:
+        return basics
+    found = [
+        *check("operator", dpus.operator(dpu, readiness), f"The operator runs and serves {dpu.infra.owner}."),
+        *check("DPU", dpus.dpu_itself(host, dpu), f"{dpu.name} is ready for its host."),
+        *check(
+            "features",
+            features.findings(host, dpu, readiness, inventory),
+            "No network feature is known to break hosts.",
+        ),
+        *check("mapping", dpus.mapping(host, dpu), f"No MAC address contradicts that {dpu.name} sits in {name}."),
+        *check("permissions", dpus.access(host, dpu, readiness), f"The DPUs' kubeconfig may act for {name}."),
+        *check("host", _machine(host), f"{name} reaches the API server and can be updated."),
+        *check("pool", pools.findings(host, POOL, placement.hosts), f"MachineConfigPool {POOL} has room."),
+        *check("OS", pools.operating_system(host), f"{name} keeps its OS image."),
+        *check("link", card.link(host, port), f"{SRIOV_NODE_STATE.kind} {name} reports no fault of {port.name}."),
+        *check("address", card.address(host, port, readiness), f"{port.name} has one; no bond or VLAN is reported."),
+        *check("NMState", card.nmstate(host, inventory), "NMState does not define br-ex."),
+        *check("functions", card.functions(host, port), f"{port.name} has {port.functions} virtual functions."),
+        *check("pods", _unmanaged_pods(host), "Every pod has a controller that recreates it."),
+        *check("DaemonSets", _daemon_sets(host), "The taint keeps no DaemonSet off the host."),
+        *placement.checks(host),
+    ]
+    if host.has_left_own_network:
+        # Stopping now would only leave the host without any network.
+        found = [replace(each, result=Result.WARNING) for each in found if each.result is not Result.OK]
+    return basics + found
+
+
+def before_take_back(host: HostState, placement: Placement) -> list[Check]:
+    """Check everything that can be known before the host's labels change."""
+    if problems := list(_is_dpu(host)):
+        return check("node", problems, "")
+    if take_back.is_complete(host):
+        return []
+    found = check("host", _connection(host), f"{host.name} reaches the API server.")
+    if take_back.needs_reboot(host):
+        pool = machine_config.own_pool(host)
+        found += check("Open vSwitch", _mask(host), "It will start after the reboot.")
+        found += check("pool", pools.findings(host, pool, placement.hosts), f"MachineConfigPool {pool} has room.")
+        # Only warnings: a take-back may be the one way to give the host a network again.
+        side_effects = map(warning, machine_config.unwanted_changes(host, pool))
+        found += check("OS", side_effects, "It loses no layered image, and no paused pool holds back an update.")
+    is_drained = host.network_label[0] not in host.labels
+    return [
+        *found,
+        *check("chassis ID", _chassis_id(host), "It stays as it is."),
+        *check("pods", () if is_drained else _unmanaged_pods(host), "Every pod has a controller that recreates it."),
+        *([] if is_drained else placement.checks(host)),
+    ]
+
+
+def preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Iterator[Finding]:
+    """Check that the node is eligible as a host, and that `hosts prepare` has nothing left to do for it."""
+    # A host that is mapped but not among the plan's hosts has an obstacle of its own, or the whole tenant has one.
+    obstacles = [each for each in plan.obstacles if each.host == host.name or not (each.host or plan.objects)]
+    obstacles += unserved(plan.objects, host.side)
+    if obstacles:
+        yield from (failed(obstacle.message) for obstacle in obstacles)
+    elif dpu is None:
+        others = workloads.list_names([each.name for each in plan.hosts]) or "none"
+        yield failed(f"No DPU is mapped to {host.name}. Hosts that can be handed over: {others}.")
+    else:
+        wanted = (each for each in plan.objects if each["kind"] != NODE.kind or name_of(each) == host.name)
+        # Each transition updates the list of hosts itself, a moment after it has changed its host's label.
+        needed = [each for each in changes(wanted, host.side.live) if each.ref != HOSTS_REF]
+        if is_in_transition(host.node) and host.has_left_own_network:
+            # It has no pod network until it is finished, which an earlier release's objects allow too.
+            needed = [
+                each for each in needed if not (each.fields and each.ref.kind in (MACHINE_CONFIG, MUTATING_POLICY))
+            ]
+        if change := next(iter(needed), None):
+            state = "is out of date" if change.fields else "is missing"
+            yield failed(f"{change.ref} {state}. Run `dpu-operator hosts prepare` first, which shows what it changes.")
+
+
+def _machine(host: HostState) -> Iterator[Finding]:
+    if error := pool_state.trouble(host.node):
+        yield failed(f"{error} Read the log of its machine-config-daemon, and correct the cause first.")
+    elif pool_state.is_updating(host.node):
+        yield pending(machine_config.wait_for_daemon(host))
+    elif host.kubelet_is_silent:
+        yield failed(f"The kubelet of {host.name} does not report. {steps.node_status(host)} Check its console.")
+
+
+def _unmanaged_pods(host: HostState) -> Iterator[Finding]:
+    if pods := workloads.unmanaged_pods(host):
+        yield failed(f"No controller would recreate {workloads.list_pods(pods)}. Delete or move each of them first.")
+
+
+def _daemon_sets(host: HostState) -> Iterator[Finding]:
+    pods = workloads.daemon_set_pods(host)
+    kept_off = [pod for pod in pods if not workloads.tolerates_taint(pod)]
+    allow = "`dpu-operator hosts workload NAMESPACE/daemonset/NAME` adds the toleration."
+    has_policies = virtual_functions.has_policies(detect(host.side.tenant).minor)
+    if names := workloads.list_daemon_sets(pod for pod in kept_off if not workloads.has_pod_network(pod)):
+        yield warning(f"The taint will keep {names} off {host.name} once their running pods are replaced. {allow}")
+    if names := workloads.list_daemon_sets(filter(workloads.has_pod_network, kept_off)):
+        remedy = allow if has_policies else "Before release 4.23, a DaemonSet with a pod network can't run on hosts."
+        yield warning(f"The pods of {names} are evicted, and the taint will keep them off {host.name}. {remedy}")
+    tolerating = (pod for pod in pods if workloads.has_pod_network(pod) and workloads.tolerates_taint(pod))
+    names = workloads.list_daemon_sets(pod for pod in tolerating if not workloads.requests_function(pod))
+    if names and not has_policies:
+        yield warning(
+            f"The pods of {names} tolerate the taint and will get no network on {host.name}. Keep them off hosts with "
+            "a node affinity."
+        )
+
+
+def _is_dpu(host: HostState) -> Iterator[Finding]:
+    if DPU_LABEL in host.labels or TENANT_NODE_ANNOTATION in host.annotations or report_on(host.node):
+        yield failed(f"{host.name} is a DPU, not a host. Give the tenant's kubeconfig and the name of a host.")
+
+
+def _connection(host: HostState) -> Iterator[Finding]:
+    if not host.kubelet_is_silent:
+        return
+    if pool_state.machine_state(host.node)[2] == "Working":
+        yield pending(machine_config.wait_for_daemon(host))
+        return
+    yield failed(
+        f"{host.name} does not reach the API server, so it must be fixed at its console. {steps.node_status(host)} "
+        "If its DPU is down, start the DPU, or connect the host through another port, or set the card to NIC mode "
+        "(INTERNAL_CPU_OFFLOAD_ENGINE=1) and power-cycle the host. Then run this command again."
+    )
+
+
+def _mask(host: HostState) -> Iterator[Finding]:
+    yield from pools.unread_config(host)
+    if not machine_config.masks_switch(host.current_config):
+        return
+    masked = f"An earlier release masked openvswitch.service on {host.name}"
+    ours = host.side.live.get(MACHINE_CONFIG_REF)
+    if ours is None or machine_config.masks_switch(ours):
+        yield failed(
+            f"{masked}, and a worker's configuration does not remove the mask. Run `dpu-operator hosts prepare` first. "
+            f"That updates {MACHINE_CONFIG_REF} and reboots the hosts of MachineConfigPool {POOL}, one at a time."
+        )
+    else:
+        yield warning(f"{masked}, so it reboots twice.")
+        yield from map(pending, machine_config.wait_for_pool(host, POOL))
+
+
+def _chassis_id(host: HostState) -> Iterator[Finding]:
+    if take_back.has_foreign_chassis_id(host):
+        yield warning(
+            f"The ID on Node {host.name} may be its DPU's, and is replaced by the host's own. If it changes and other "
+            "nodes need a correction, the last step prints the command."
+        )

@@ -1,0 +1,75 @@
+"""Where a host stands between its own network and that of its DPU, for `dpu-operator hosts list`."""
+
+import enum
+from dataclasses import dataclass
+
+from dpu_operator.hosts.plan import hand_over, steps, take_back
+from dpu_operator.hosts.plan.checks import preflight
+from dpu_operator.hosts.plan.compose import HostsPlan
+from dpu_operator.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.model.fields import is_ready
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.health.hosts import failed_verification
+from dpu_operator.plan.nodes.host_label import Progress
+
+
+class Stage(enum.StrEnum):
+    """The values of the column STATE, and of `state` in JSON."""
+
+    OWN_NETWORK = "OwnNetwork"
+    PREPARED = "Prepared"
+    """It has its own network, and `hosts prepare` has nothing left to do for it."""
+    IN_PROGRESS = "InProgress"
+    VERIFICATION_FAILED = "VerificationFailed"
+    SERVED = "Served"
+    NOT_SERVED = "NotServed"
+    """It is handed over, but it or its DPU is not ready."""
+
+
+@dataclass(frozen=True, slots=True)
+class Standing:
+    """One line of the list."""
+
+    host: str
+    dpu: str
+    stage: Stage
+    message: str = ""
+
+
+def evaluate(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Standing:
+    """Return where a host stands. This does not need the host's pods, which would cost a request for each host."""
+    dpu_name = dpu.name if dpu else ""
+    missing = next((each.message for each in preflight.preparation(host, dpu, plan)), "")
+    if take_back.is_complete(host):
+        return Standing(host.name, dpu_name, Stage.OWN_NETWORK if missing else Stage.PREPARED, missing)
+    if failure := failed_verification(host.node):
+        return Standing(host.name, dpu_name, Stage.VERIFICATION_FAILED, f"{failure.message} {failure.remedy}")
+    if not hand_over.is_complete(host):
+        return Standing(host.name, dpu_name, Stage.IN_PROGRESS, describe(host))
+    if dpu is None:
+        return Standing(host.name, "", Stage.NOT_SERVED, "No DPU of this OVNKubeConfig is mapped to it.")
+    if wait := next(steps.wait_for_dpu_pod(dpu), None) or next(steps.wait_for_node(host), None):
+        return Standing(host.name, dpu_name, Stage.NOT_SERVED, wait.message)
+    unverified = "It has not passed its verification. Run its hand-over again." if host.is_unverified else ""
+    return Standing(host.name, dpu_name, Stage.SERVED, f"{unverified} {missing}".strip())
+
+
+def describe(host: HostState) -> str:
+    """Describe the host's progress and the state of its network."""
+    stage = {
+        Progress.HANDING_OVER.value: "is partly handed over",
+        Progress.TAKING_BACK.value: "is partly taken back",
+    }.get(host.progress, "is not in a transition")
+    marks = [*(["cordoned"] if host.cordoned else []), *(["tainted"] if host.tainted else [])]
+    marks.append("Ready" if is_ready(host.node) else "not Ready")
+    return f"{host.name} {stage}: it is {', '.join(marks)}. {_network(host)}"
+
+
+def _network(host: HostState) -> str:
+    if pool_state.is_updating(host.node):
+        return "Its reboot has been requested, and happens without this command."
+    if host.uses_dpu and host.switch_is_off:
+        return "Its pod network depends on its DPU."
+    if host.uses_dpu or take_back.needs_reboot(host):
+        return "It has no pod network until you continue or go back."
+    return "It runs its own Open vSwitch and ovnkube."

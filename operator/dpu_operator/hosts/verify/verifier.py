@@ -1,0 +1,54 @@
+"""Verifies one host."""
+
+import dataclasses
+from collections.abc import Mapping
+
+from dpu_operator.hosts.plan.mapped import find_hosts
+from dpu_operator.hosts.verify import diagnosis, offload, plan, traffic
+from dpu_operator.hosts.verify.diagnosis import Flows, Line
+from dpu_operator.kinds import POD
+from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import name_of
+from dpu_operator.model.objects import Ref
+from dpu_shared.host_config import HostConfig, Offload
+
+PERMISSIONS = "create namespaces, Services and pods"
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Verifier:
+    """Verifies hosts, given a connection to each cluster and what was read from it."""
+
+    infra_client: Cluster
+    tenant_client: Cluster
+    infra: InfraCluster
+    tenant: TenantCluster
+    timeout: float = plan.START_SECONDS
+    labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
+
+    async def verify(self, host: str) -> list[Line]:
+        """Send the traffic, and return one line per check.
+
+        Raises:
+            UserError: the tenant lacks a suitable node, is unreachable, or rejects a request.
+
+        """
+        layout = dataclasses.replace(plan.choose(self.tenant, host), labels=self.labels)
+        with user_errors(self.tenant_client.access, PERMISSIONS, which="tenant"):
+            async with traffic.temporary_namespace(self.tenant_client, layout) as space:
+                found = await traffic.send(self.tenant_client, space, layout, timeout=self.timeout)
+                lines = list(diagnosis.traffic_lines(layout, found))
+                if found.problem or host not in layout.served:
+                    return lines
+                return [*lines, await self._offload(host, Ref(POD, space, plan.HOST_SERVER))]
+
+    async def _offload(self, host: str, server: Ref) -> Line:
+        enabled = HostConfig.from_spec(self.infra.spec["hostConfig"]).hardware_offload is Offload.ENABLED
+        dpu = next((name_of(each.dpu) for each in find_hosts(self.infra, self.tenant)[0] if each.name == host), "")
+        flows = Flows(problem=f"No DPU of this OVNKubeConfig is mapped to {host}.")
+        if enabled and dpu:
+            pod = await self.tenant_client.get(server)
+            flows = await offload.count(self.infra_client, self.infra.namespace, dpu, pod)
+        return diagnosis.offload_line(flows, enabled=enabled)
