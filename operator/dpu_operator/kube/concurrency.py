@@ -15,9 +15,11 @@ AT_ONCE = 8
 """Concurrent requests. Each needs its own connection, and thirty TLS handshakes at once time out on a busy machine."""
 
 
-async def map_concurrently(request: Callable[[Item], Awaitable[Result]], items: Iterable[Item]) -> list[Result]:
-    """Call `request` for each item, AT_ONCE at a time. Return the results in order, or raise the first error."""
-    slots = asyncio.Semaphore(AT_ONCE)
+async def map_concurrently(
+    request: Callable[[Item], Awaitable[Result]], items: Iterable[Item], at_once: int = AT_ONCE
+) -> list[Result]:
+    """Call `request` for each item, `at_once` at a time. Return the results in order, or raise the first error."""
+    slots = asyncio.Semaphore(at_once)
 
     async def limited(item: Item) -> Result:
         async with slots:

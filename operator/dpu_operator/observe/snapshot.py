@@ -19,7 +19,7 @@ from dpu_operator.kinds import (
     Obj,
 )
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.kube.concurrency import map_concurrently
+from dpu_operator.kube.concurrency import AT_ONCE, map_concurrently
 from dpu_operator.kube.leader import PLACE, Process, Times
 from dpu_operator.model.clusters import (
     Credential,
@@ -74,8 +74,8 @@ class Installed:
     """The operator's configured images, as in `InfraCluster.images`. Empty if they could not be read."""
 
 
-async def _list_all(cluster: Cluster, *requested: Ref) -> Source:
-    listings = await map_concurrently(lambda each: listed(cluster, each), requested)
+async def _list_all(cluster: Cluster, *requested: Ref, at_once: int = AT_ONCE) -> Source:
+    listings = await map_concurrently(lambda each: listed(cluster, each), requested, at_once)
     return defaultdict(Listing, zip(requested, listings, strict=True))
 
 
@@ -192,18 +192,19 @@ async def _dry_run_error(cluster: Cluster, config: Obj) -> str | None:
     return ""
 
 
-async def tenant_cluster(cluster: Cluster, *, namespace: str, card_macs: bool) -> TenantCluster:
+async def tenant_cluster(cluster: Cluster, *, namespace: str, card_macs: bool, at_once: int = AT_ONCE) -> TenantCluster:
     """Read the tenant's objects, as far as its kubeconfig permits.
 
     Args:
         cluster: its API server.
         namespace: its OVN-Kubernetes namespace.
         card_macs: whether DPUs are matched to hosts by the MAC addresses of their cards.
+        at_once: how many requests to send at a time. Each needs its own connection.
 
     """
     nodes, cards = Ref(NODE, None, ""), Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
     requested = [*(key.ref(namespace) for key in TenantKey), nodes, *([cards] if card_macs else [])]
-    source, credential = await _list_all(cluster, *requested), Credential(seen=Visibility.PRESENT)
+    source, credential = await _list_all(cluster, *requested, at_once=at_once), Credential(seen=Visibility.PRESENT)
     source[nodes], source[cards] = source[nodes].reduced(tenant_node), source[cards].reduced(card_state)
     return clusters.tenant_cluster(source, namespace=namespace, credential=credential, link=TenantLink(LinkState.UP))
 

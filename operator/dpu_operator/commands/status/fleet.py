@@ -59,11 +59,13 @@ async def observe(
     if tenant and not configs:
         raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
     pending, slots = list(configs), asyncio.Semaphore(AT_ONCE)
+    # With many tenants, the TLS handshakes for parallel requests would take longer than the requests.
+    at_once = max(AT_ONCE // max(len(configs), 1), 2)
 
     async def both(config: Obj) -> Both:
         async with slots:
             infra = await _infra(cluster, shared, config, now)
-            found = await _tenant(cluster, infra)
+            found = await _tenant(cluster, infra, at_once=at_once)
         pending.remove(infra.owner)
         progress(pending)
         return infra, found
@@ -80,7 +82,7 @@ async def _infra(cluster: Cluster, shared: Source, config: Obj, now: dt.datetime
     return dataclasses.replace(infra, revisions=revisions.objects)
 
 
-async def _tenant(cluster: Cluster, infra: InfraCluster) -> TenantCluster:
+async def _tenant(cluster: Cluster, infra: InfraCluster, *, at_once: int) -> TenantCluster:
     """Read a resource's tenant with the operator's kubeconfig."""
     space, name = infra.namespace, infra.spec["kubeConfigFile"]
     reading = credentials.read(await seen(cluster, Ref(SECRET, space, name)), name=name, namespace=space)
@@ -91,7 +93,7 @@ async def _tenant(cluster: Cluster, infra: InfraCluster) -> TenantCluster:
     by_mac = any(map(mac_addresses.reported, pool_state.members(infra.pool.object, infra.nodes)))
     try:
         async with Cluster(access, request_timeout=TENANT_TIMEOUT, connect_timeout=TENANT_TIMEOUT) as client:
-            tenant = await snapshot.tenant_cluster(client, namespace=namespace, card_macs=by_mac)
+            tenant = await snapshot.tenant_cluster(client, namespace=namespace, card_macs=by_mac, at_once=at_once)
             if tenant.nodes_visibility is not Visibility.PRESENT:
                 return _unread(f"{access.host}: the operator's account may not list nodes.")
             # If the Secret leads to another cluster, its hosts may have the same names.
