@@ -19,7 +19,7 @@ from dpu_operator.model.objects import CORDONED
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, NodeNote, Patch
 from dpu_operator.observe.scope import host_pod, node_maintenance, tenant_node
 from dpu_operator.plan.maintenance import steps as planned
-from dpu_operator.plan.maintenance.cases import is_held
+from dpu_operator.plan.maintenance.cases import takes_slot
 from dpu_operator.plan.maintenance.pods import pods_to_evict
 
 if TYPE_CHECKING:
@@ -149,7 +149,7 @@ class DrainWorker:
                 if (
                     isinstance(step, Patch)
                     and step.max_cordoned
-                    and await _count_other_cordoned(step.ref.name, cluster) >= step.max_cordoned
+                    and len(await others_cordoned(step.ref.name, cluster)) >= step.max_cordoned
                 ):
                     return _Outcome(LATE)
                 patched = await _send(step, cluster)
@@ -191,10 +191,10 @@ async def _evict(step: Evict, tenant: Cluster) -> _Outcome:
     return _Outcome(result.message, step.uid) if result.state is EvictionState.BLOCKED else _Outcome(FAILED)
 
 
-async def _count_other_cordoned(host: str, tenant: Cluster) -> int:
-    """Count the other nodes that are cordoned for their DPUs. Only cordoned nodes are listed, to keep this cheap."""
+async def others_cordoned(host: str, tenant: Cluster) -> list[str]:
+    """Return the other nodes that are drained or moved. Only cordoned nodes are listed, to keep this cheap."""
     nodes, _ = await tenant.list(NODE, fields=CORDONED, keep=tenant_node)
-    return sum(is_held(node) and name_of(node) != host for node in nodes)
+    return [name_of(node) for node in nodes if takes_slot(node) and name_of(node) != host]
 
 
 async def _check_drained(step: Patch, tenant: Cluster | None) -> _Outcome | None:

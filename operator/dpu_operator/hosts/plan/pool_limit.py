@@ -14,6 +14,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, labels_of, name_of, text_at
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.hosts import failed_verification
+from dpu_operator.plan.maintenance.cases import takes_slot
 from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, is_in_transition
 from dpu_operator.plan.pods import rollout
 
@@ -37,7 +38,12 @@ def unavailability(node: Obj) -> str:
 def is_transient(node: Obj) -> bool:
     """Return whether a node is unavailable, and is expected back without an administrator's help."""
     is_stuck = pool_state.trouble(node) or failed_verification(node)
-    return (is_in_transition(node) or pool_state.is_updating(node)) and not is_stuck
+    return (takes_slot(node) or pool_state.is_updating(node)) and not is_stuck
+
+
+def _is_ours(node: Obj) -> bool:
+    """Return whether a transition or a drain for its DPU makes a node unavailable, and not its pool's update."""
+    return is_in_transition(node) or not pool_state.is_updating(node)
 
 
 def is_broken(node: Obj) -> bool:
@@ -53,7 +59,7 @@ def wait_for_update(host: HostState, name: str) -> Iterator[Wait]:
     pool, everything = host.pool(name), (host.node, *host.other_nodes)
     nodes = [node for node in everything if machine_config.pool_for(labels_of(node), host.side.pools) == name]
     available = [node for node in nodes if not unavailability(node)]
-    updating = [node for node in nodes if is_transient(node) and not is_in_transition(node)]
+    updating = [node for node in nodes if is_transient(node) and not _is_ours(node)]
     room = rollout.max_unavailable(pool, len(nodes))[0] - (len(nodes) - len(available))
     stalled = room + len(updating) <= 0 or dig(pool, "spec", "paused") or layering.find(host.side, pool).awaits_build
     queued = [] if stalled else [node for node in available if machine_config.is_behind(node, pool, host.side)]

@@ -10,7 +10,7 @@ from dpu_operator.model.fields import dig, is_ready, map_at, name_of, text_at
 from dpu_operator.plan.maintenance import gate, pods
 from dpu_operator.plan.maintenance.drain import Dpu, Host, Stage, stages
 from dpu_operator.plan.node_index import indexed
-from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, dpu_host_label
+from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, dpu_host_label, is_in_transition
 from dpu_operator.plan.nodes.mapping import Assignment
 from dpu_operator.plan.reports import report_on
 from dpu_shared import node_report
@@ -80,7 +80,7 @@ class Maintenance:
     stray_gates: tuple[Obj, ...] = ()
     """Drain gate pods that are on no DPU of the pool, and whose finalizer must be removed."""
     elsewhere: tuple[str, ...] = ()
-    """Other tenant nodes that are cordoned for a DPU, such as those of another OVNKubeConfig."""
+    """Other tenant nodes that are cordoned for a DPU of another OVNKubeConfig, a hand-over or a take-back."""
     unknown: str = ""
     """Why the operator cannot act in the tenant, as a clause for a message. Empty if it can."""
     wanted: bool = True
@@ -164,7 +164,7 @@ def evaluate(
         for dpu in dpus
         if dpu.host in nodes
     }
-    elsewhere = tuple(host for host, node in nodes.items() if host not in there and is_held(node))
+    elsewhere = tuple(host for host, node in nodes.items() if host not in there and takes_slot(node))
     found = stages(dpus, None if unknown else there, most=most - len(elsewhere))
     emptied = {dpu: name for name, node in nodes.items() if (dpu := _emptied_for(node))}
     if tenant.link.state is not LinkState.UP:
@@ -211,6 +211,11 @@ def _unknown(tenant: TenantCluster) -> str:
 def is_held(node: Obj) -> bool:
     """Return whether any OVNKubeConfig has cordoned this tenant node for a DPU."""
     return bool(text_at(node, "metadata", "annotations", HELD_FOR))
+
+
+def takes_slot(node: Obj) -> bool:
+    """Return whether a tenant node counts against the limits of both drains and hand-overs."""
+    return is_held(node) or is_in_transition(node)
 
 
 def held_for(node: Obj, owner: str) -> str:

@@ -218,10 +218,13 @@ def test_disabling_drains_releases_hosts():
     assert (notes(world), cordoned(world)) == ({}, False)
 
 
-def test_hosts_held_by_another_resource_count():
+@pytest.mark.parametrize(
+    "mark", [{HELD_FOR: "tenant-1b/cluster dpu-7"}, {"dpu.openshift.io/host-state": "HandingOver"}]
+)
+def test_hosts_held_by_another_resource_or_a_hand_over_count(mark):
     world = draining()
     other = node("host-7")
-    other["metadata"]["annotations"] = {HELD_FOR: "tenant-1b/cluster dpu-7"}
+    other["metadata"]["annotations"] = mark
     world.tenant.put(other)
     assert iterate(world) == []
     world.most = 2
