@@ -1,10 +1,10 @@
 """Check least privilege: compare the API requests made in all tests with the granted RBAC rules.
 
-The rules are the chart's for the infra cluster, and those from `dpu-operator tenant-rbac` for a tenant. When a lab
-stops, it saves these accounts' requests from its audit logs. `python -m tests.rbac_audit` then reports granted verbs
-that no test used, and denied requests that no role grants. A request that a test denies on purpose, by removing a
-binding, is still granted by some role and is not reported. Unused verbs are reported only with LONG_TESTS=1, because
-only the long tests use some.
+The rules are the chart's for the infra cluster, and those from `tenant-rbac` and `hosts manifests` for a tenant.
+When a lab stops, it saves these accounts' requests from its audit logs. `python -m tests.rbac_audit` then reports
+granted verbs that no test used, and denied requests that no role grants. A request that a test denies on purpose, by
+removing a binding, is still granted by some role and is not reported. Unused verbs are reported only with LONG_TESTS=1,
+because only the long tests use some.
 """
 
 import json
@@ -57,6 +57,7 @@ def _tenant_roles():
     """Yield the RBAC for the newest tenants and for the oldest, which need the most. One node represents all hosts."""
     for release in ("", "4.13"):
         yield from printed(release, HOSTS[:1], card_macs=True, maintenance=True)
+    yield from yamlfiles.everything(directories.REPOSITORY / "charts/gitops/tenant/hosts.yaml")
 
 
 SIDES = {

@@ -114,6 +114,36 @@ spec:
       - path: maintenance.recreatePods
         displayName: Recreate pods that lose their network with a reboot of their host's DPU
         x-descriptors: *choice
+      - path: hosts.names
+        displayName: Hosts to hand over
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: hosts.selector
+        displayName: Labels of the hosts to hand over
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:selector:core:v1:Node", "urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: hosts.takeBack
+        displayName: Hosts to take back
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: hosts.maxUnavailable
+        displayName: Hosts in progress at once
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:number", "urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: hosts.verification
+        displayName: Test each host with real traffic
+        x-descriptors: *choice
+      - path: hosts.verificationLabels
+        displayName: Labels for the objects of that test
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: hosts.allowStranded
+        displayName: Workloads that may be left without a node
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: hosts.timeoutSeconds
+        displayName: Seconds for each host
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:number", "urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: hosts.paused
+        displayName: Start no further host
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:booleanSwitch", "urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: hosts.attempt
+        displayName: Increase to resume after a failure
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:number", "urn:alm:descriptor:com.tectonic.ui:advanced"]
       statusDescriptors:
       - path: conditions
         displayName: Conditions

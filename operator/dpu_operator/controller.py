@@ -12,6 +12,7 @@ from dpu_operator.kinds import MACHINE_CONFIG, Kind, Obj
 from dpu_operator.kube.budget import MEMORY, TenantBudget
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
+from dpu_operator.model.objects import FIELD_MANAGER
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches.host_claims import HostClaims
 from dpu_operator.observe.watches.infra import InfraWatches
@@ -73,9 +74,12 @@ class Controller:
         self._deletions: dict[str, Deletion] = {}
         self._collection: asyncio.TimerHandle | None = None
 
-    def tenant_client(self, access: Access, on_over_budget: Callable[[str], None] = lambda _: None) -> Cluster:
+    def tenant_client(
+        self, access: Access, on_over_budget: Callable[[str], None] = lambda _: None, *, manager: str = FIELD_MANAGER
+    ) -> Cluster:
         """Return a new client for a tenant. It has its own budget, and writes only while this operator is active."""
-        return Cluster(access, permit=self._permit, budget=TenantBudget(self._tenant_memory, on_over_budget))
+        budget = TenantBudget(self._tenant_memory, on_over_budget)
+        return Cluster(access, permit=self._permit, budget=budget, manager=manager)
 
     def wake_all(self) -> None:
         for reconciler in self._reconcilers.values():

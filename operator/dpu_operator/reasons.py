@@ -412,6 +412,31 @@ class Reason(Explained):
         "pods have lost their network, and are recreated once the DPU serves its host",
         "wait; if it persists, see [OvnKubeReady](#ovnkubeready)")
 
+    # HostsRolledOut
+    HOSTS_MOVED = ("HostsMoved", Course.HEALTHY, "every host of `spec.hosts` has been handed over or taken back")
+    HANDING_OVER = ("HandingOver", Course.TRANSIENT,
+        "hosts are being handed over; the message has what the first one waits for", "wait")
+    TAKING_BACK = ("TakingBack", Course.TRANSIENT, "hosts are being taken back", "wait")
+    HOSTS_PAUSED = ("HostsPaused", Course.PLANNED,
+        "`spec.hosts.paused` is set; `status.hosts.pending` lists what would move", "remove it to start")
+    NO_HOST_SELECTED = ("NoHostSelected", Course.PLANNED,
+        "`spec.hosts` selects no node of the tenant", "label the hosts, or correct the selector")
+    HOST_AWAITS_DPU = ("HostAwaitsDpu", Course.PLANNED,
+        "a selected host does not exist yet, or has no DPU that is mapped and ready; other hosts do not wait for it",
+        "[add the host](add-host.md), or remove it from `spec.hosts`")
+    MOVED_BY_COMMAND = ("MovedByCommand", Course.PLANNED,
+        "a command or another OVNKubeConfig is moving a host, or has taken it back, so the operator leaves it alone",
+        "follow the message")
+    HOST_CHECK_FAILED = ("HostCheckFailed", Course.PERSISTENT,
+        "a [check](hosts.md#checks) has failed or a permission is missing, so no further host starts",
+        "fix the cause; the operator checks again within two minutes")
+    HOST_MOVE_FAILED = ("HostMoveFailed", Course.PERSISTENT,
+        "a host has failed during its hand-over or take-back, so no further host starts",
+        "fix the cause, then increase `spec.hosts.attempt`")
+    HOSTS_UNKNOWN = ("HostsUnknown", Course.TRANSIENT,
+        "the tenant's Nodes can't be read, so no host moves",
+        "wait; if it persists, see [TenantClusterApiServerUnreachable](#tenantclusterapiserverunreachable)")
+
     # Available, Progressing, Degraded
     AS_EXPECTED = ("AsExpected", Course.HEALTHY, "everything is healthy")
     SETTLED = ("Settled", Course.HEALTHY, "nothing is changing")

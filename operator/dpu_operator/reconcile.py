@@ -1,9 +1,9 @@
 """The reconcile loop of one OVNKubeConfig: observe, plan, apply, report.
 
-`Reconciler.run` waits for a change and then calls `_reconcile`, which has these four steps in order. Four workers
+`Reconciler.run` waits for a change and then calls `_reconcile`, which has these four steps in order. Five workers
 write beside the loop, because it must not wait for them: `CopySync` (copies of tenant objects), `NodeNotes` (Events
-on Nodes), `DrainWorker` (drains of hosts) and `TokenRenewer`. `deletion.Deletion` takes over when the resource is
-deleted.
+on Nodes), `DrainWorker` (drains of hosts), `HostsWorker` (their hand-over) and `TokenRenewer`. `deletion.Deletion`
+takes over when the resource is deleted.
 """
 
 import asyncio
@@ -20,11 +20,13 @@ from dpu_operator.apply.copy_sync import CopySync
 from dpu_operator.apply.drains import DrainWorker, Turns
 from dpu_operator.apply.executor import Executor, Failure
 from dpu_operator.apply.token_renewer import TokenRenewer
+from dpu_operator.hosts.session import OperatorsInfra
+from dpu_operator.hosts.worker import HostsWorker
 from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, POD, Kind, Obj
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.objects import Ref, ref_of
-from dpu_operator.model.planned import Apply, TenantPlan
+from dpu_operator.model.planned import Apply, HostsReport, TenantPlan
 from dpu_operator.observe.watches import resource_watches
 from dpu_operator.observe.watches.resource_watches import ResourceWatches
 from dpu_operator.plan.delivery.machineconfig import Tree
@@ -72,6 +74,7 @@ class Reconciler:
             post_event=lambda note, tenant: post_event(note, tenant, controller.clock()),
             wrote=self.watches.wrote,
         )
+        self._hosts = HostsWorker(controller, OperatorsInfra(cluster, self.watches.infra_cluster), on_change=self.wake)
         self._tokens = TokenRenewer(cluster, clock=controller.clock, wrote=self._wrote, on_change=self.wake)
         self.status = StatusWriter(cluster, self._throttle, clock=controller.clock, on_report=controller.news.set)
         self.running = False
@@ -162,11 +165,20 @@ class Reconciler:
         if not failures and (wait := self.watches.wait_for_responses(to_report=True)):
             self._synced = False
             return wait
+        plan = planning.with_hosts(plan, self._move_hosts(infra))
         await self.status.write(planning.with_failures(plan, tuple(f.message for f in failures)), infra.config)
+        await self.status.announce(self._hosts.take_notes(), infra.config)
         if failures:
             return self._back_off()
         self._failures = 0
         return self._next_wakeup(plan)
+
+    def _move_hosts(self, infra: InfraCluster) -> HostsReport | None:
+        """Offer the snapshot to the worker. This comes last, because it needs all that the status needs."""
+        if self._deletion_plan is not None or not self._hosts.is_needed(infra.config):
+            return None
+        client = self.watches.verified_client
+        return self._hosts.offer(infra, self.watches.tenant_cluster(), client.access if client else None)
 
     async def _plan(self) -> tuple[InfraCluster, TenantPlan]:
         """Make a plan, and start to observe what it needs. Plan again if some of that could be read at once."""
@@ -204,7 +216,7 @@ class Reconciler:
     def _next_wakeup(self, plan: TenantPlan) -> float | None:
         """Return the seconds until time alone changes the plan, or None if it never does."""
         throttled_for = self._throttle.throttled_for or self._throttled_for
-        delays = [delay for delay in (self.watches.suspended_for, throttled_for) if delay]
+        delays = [delay for delay in (self.watches.suspended_for, throttled_for, self._hosts.retry_in) if delay]
         if moment := min(filter(None, (plan.wake_at, self._tokens.retry_at)), default=None):
             delays.append(max(1.0, (moment - self._controller.clock()).total_seconds()))
         return min(delays, default=None)
@@ -247,6 +259,7 @@ class Reconciler:
         await self._copies.cancel()
         await self._notes.cancel()
         await self._drains.cancel()
+        await self._hosts.cancel()
         await self._tokens.cancel()
 
     async def close(self) -> None:
@@ -256,6 +269,7 @@ class Reconciler:
         await self._copies.close()
         await self._notes.close()
         await self._drains.close()
+        await self._hosts.close()
         await self._tokens.cancel()
         await self.watches.close()
 

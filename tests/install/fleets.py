@@ -10,6 +10,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from dpu_operator.hosts.plan.agenda import Agenda
+from dpu_operator.hosts.plan.settings import HostsSettings
+from dpu_operator.hosts.plan.survey import Survey
 from dpu_operator.model.clusters import LinkState
 from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
@@ -83,7 +86,8 @@ class Tenant:
                 if minutes <= long
             }
             counts = dataclasses.replace(plan.counts, heard=last_report, unwell=unhealthy)
-            adjusted = dataclasses.replace(plan, counts=counts, host_work=HostWork(waiting=waiting))
+            moved = Agenda(HostsSettings(), Survey(done=3)).report()
+            adjusted = dataclasses.replace(plan, counts=counts, host_work=HostWork(waiting=waiting), hosts=moved)
             done = int(4 * (MINUTES - minutes))
             failed = int(2 * max(0, self.since - minutes)) if plan is after else 0
             return Record(adjusted, done=done, failed=failed, seconds=0.05 * self.number * (done + failed))

@@ -16,7 +16,7 @@ from tools.programs import binaries, directories
 
 @contextmanager
 def confirming_terminal():
-    """Yield a terminal on which the user has typed the answers to the prompts of a code block."""
+    """Yield a terminal on which the user has typed yes for each prompt of a code block."""
     keyboard, terminal = os.openpty()
     try:
         os.write(keyboard, b"yes\n" * 3)

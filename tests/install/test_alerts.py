@@ -7,7 +7,11 @@ import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
+from dpu_operator.hosts.plan.agenda import Agenda, Stop
+from dpu_operator.hosts.plan.settings import HostsSettings
+from dpu_operator.hosts.plan.survey import Direction, Move, Survey
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
+from dpu_operator.plan import with_hosts
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.node_report import CARD, State
@@ -48,10 +52,10 @@ def rules(tmp_path):
     return path
 
 
-def series(world, *, firmware_fails):
+def series(world, *, firmware_fails, hosts=None):
     """Yield promtool input series for HOURS hours of this state, starting at time 0."""
     nodes = {ref.name: world.live(ref) for ref in world.nodes()}
-    text = Metrics(lambda: {NAME: Record(world.plan())}, lambda: NOW, nodes.get).text().decode()
+    text = Metrics(lambda: {NAME: Record(with_hosts(world.plan(), hosts))}, lambda: NOW, nodes.get).text().decode()
     for family in text_string_to_metric_families(text):
         for sample in family.samples:
             labels = ",".join(f'{key}="{value}"' for key, value in {**sample.labels, "namespace": SPACE}.items())
@@ -129,6 +133,8 @@ CASES = {
     "healthy": (lambda _: None, {}),
     "the operator is gone": (lambda _: None, {"DPUOperatorDown": ("",)}),
     "the tenant's ovnkube.conf is gone": (without_settings, {"DPUTenantDegraded": ("",)}),
+    "a hand-over has failed": (lambda _: None, {"DPUHostRolloutStopped": ("",), "DPUTenantDegraded": ("",)}),
+    "a hand-over is in progress": (lambda _: None, {}),
     "a host's Node was registered again": (registered_again, {"DPUNotReady": ("dpu-0",)}),
     "the tenant is unreachable": (lambda w: w.link(LinkState.DOWN), {"DPUTenantUnreachable": ("",)}),
     "the kubeconfig expires tomorrow": (expiring, {"DPUTenantCredentialsNotValid": ("",)}),
@@ -170,6 +176,14 @@ CASES = {
 }
 
 
+PENDING = Survey(moves=(Move("dpu-host-0", Direction.HAND_OVER, under_way=True),))
+STOPPED = {Direction.HAND_OVER: Stop("dpu-host-0", Direction.HAND_OVER, 1, "No traffic.")}
+ROLLOUTS = {
+    "a hand-over has failed": Agenda(HostsSettings(), PENDING, STOPPED).report(),
+    "a hand-over is in progress": Agenda(HostsSettings(), PENDING).report(),
+}
+
+
 @pytest.mark.parametrize("case", CASES)
 def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
     scenario, expected = CASES[case]
@@ -178,7 +192,7 @@ def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
     scenario(world)
     if expected and world.condition("Degraded").status == "True":
         expected = {**expected, "DPUTenantDegraded": ("",)}
-    scraped = series(world, firmware_fails=case == "the firmware keeps failing")
+    scraped = series(world, firmware_fails=case == "the firmware keeps failing", hosts=ROLLOUTS.get(case))
     evaluations = [
         {"eval_time": f"{minute}m", "alertname": name, "exp_alerts": [alerted(name, dpu) for dpu in dpus]}
         for name in ALERTS

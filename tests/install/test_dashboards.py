@@ -119,6 +119,10 @@ CASES = {
         ],
     ),
     "DPUs by agent state": ([names("Ready", 12) | names("Blocked", 3)], [names("Ready", 6)]),
+    "Hosts of spec.hosts by state": (
+        [names("done", 15) | names("in_progress") | names("waiting")],
+        [names("done", 6) | names("in_progress") | names("waiting")],
+    ),
     "Reconciles per minute": ([names("done", 20) | names("failed", 6)], [names("done", 8) | names("failed")]),
     "Reconcile duration": ([tenants(0.05, 0.1, 0.15, 0.2, 0.25)], [tenants(0.05, 0.1)]),
     "Releases": (

@@ -3,6 +3,8 @@
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
+import yaml
+
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.cluster.test_conditions import report
@@ -39,14 +41,22 @@ def available_replicas(stage):
         informer.join()
 
 
-def test_ten_commands_put_a_pod_on_every_host(stage, reader):
-    texts = install, admit, prepare, hand_over = [text for _, text in blocks(page("ten-commands.md"))]
+def test_seven_commands_put_a_pod_on_every_host(stage, reader):
+    texts = install, hand_over = [text for _, text in blocks(page("ten-commands.md"))]
     commands = "".join(texts).replace("\\\n", "").splitlines()
-    assert len(commands) <= 10
+    assert len(commands) == 7
     assert not any(host in command for host in HOSTS for command in commands)
 
     shell, tenant = reader.shell, stage.lab.tenant.admin
     reader.run_block("cat > tenant-1.yaml")
+    resource = yaml.safe_load((shell.folder / "tenant-1.yaml").read_text())
+    # The lab's pods can't send traffic. tests/cluster/test_spec_hosts.py covers the verification.
+    resource["spec"]["hosts"] = {
+        "selector": {"matchLabels": {"gpu": "yes"}},
+        "maxUnavailable": 10,
+        "verification": "Disabled",
+    }
+    (shell.folder / "tenant-1.yaml").write_text(yaml.safe_dump(resource))
     (shell.folder / "pool.yaml").write_text(reader.skip_block("kind: MachineConfigPool", "the page applies the file"))
     create = f"create deployment web -n {SHOP} --replicas=21 --image=registry.example.com/web"  # 7 functions per host
     shell.run(f"kubectl --kubeconfig tenant-admin.kubeconfig {create}")
@@ -57,26 +67,19 @@ def test_ten_commands_put_a_pod_on_every_host(stage, reader):
     tenant.patch(DEPLOYMENT, "web", {"spec": {"template": {"spec": {"nodeSelector": {"gpu": "yes"}}}}}, SHOP)
     shell.run(f"{in_shop} rollout status deployment web --timeout=3m")
 
+    tenant.delete("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")  # the lab's has its own name
     shell.run(install)
     stage.wait_condition("MachineConfigApplied", "True")
     macs = {dpu: (mac_of(tenant.get("v1/Node", host)),) for dpu, host in zip(DPUS, HOSTS, strict=True)}
     for dpu in DPUS:
         report(stage, dpu, State.REBOOT_REQUIRED, waits_for=Disruption.LINK_FLAP, host_pf_macs=macs[dpu])
-    shell.run(admit.replace("24h", "2m"))
 
     with available_replicas(stage) as counts, ThreadPoolExecutor(len(DPUS)) as agents:
-        apply, patch = prepare.splitlines()
-        shell.run(apply)
-        assert f"--allow-stranded {SHOP}/deployment/web" in shell.run(f"{hand_over.rstrip()} --dry-run", ends=3)
-        shell.run(patch)
         changes = [
             agents.submit(apply_change_when_permitted, stage, dpu, host, host_pf_macs=macs[dpu])
             for dpu, host in zip(DPUS, HOSTS, strict=True)
         ]
-        # The lab's pods can't send traffic. tests/ovn/test_verify.py covers the verification.
-        assert shell.run(hand_over.replace("--timeout 45m", "--timeout 3m --no-verify")).endswith(
-            "3 of 3 hosts done.\n"
-        )
+        shell.run(hand_over.replace("24h", "8m"))
     for each in changes:
         each.result()
     stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready")

@@ -6,12 +6,17 @@ DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/development.md.
 import json
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from dpu_operator.hosts.verify import offload, plan
 from tests.ovn.probe_pods import name_server
 from tests.ovn.real.cluster import DPU, HOST
 from tests.ovn.real.network import ip
 from tests.ovn.real.site import ON_HOST, ON_WORKER
 from tests.ovn.test_path import site
+from tools import yamlfiles
+from tools.lab.stage import CONFIG
+from tools.programs import directories
 from tools.programs.waiting import eventually
 
 __all__ = ["site"]
@@ -113,3 +118,28 @@ def dead_node_ports(site):
         pass
     site.wait(lambda: site.dpu.ready, "the restarted ovnkube")
     assert failed_checks(site) == {}
+
+
+@pytest.mark.timeout(900)
+def test_operator_hands_over_verifies_and_takes_back(site):
+    cluster = site.cluster
+
+    def roll_out(**hosts):
+        generation = cluster.infra.patch(CONFIG, "cluster", {"spec": {"hosts": hosts}}, "tenant-1")["metadata"][
+            "generation"
+        ]
+        site.wait(lambda: cluster.stage.resource()["status"]["observedGeneration"] == generation, "the operator")
+        cluster.stage.wait_condition("HostsRolledOut", "True", timeout=300)
+
+    site.check_traffic("before the hand-over")
+    resolver = site.worker.sandbox(ON_WORKER)
+    site.host.name_server = site.worker.name_server = resolver.address
+    cluster.lab.credentials.install(nodes=())
+    for item in yamlfiles.everything(directories.REPOSITORY / "charts/gitops/tenant/hosts.yaml"):
+        cluster.tenant.apply(item)
+    with name_server(resolver.pid, lambda name: cluster_ip(site, name)):
+        roll_out(names=[HOST])
+    wait_for_cleanup(site)
+    site.check_traffic("after the operator's hand-over")
+    roll_out(takeBack=[HOST])
+    site.check_traffic("after the operator's take-back")

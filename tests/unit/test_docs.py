@@ -16,6 +16,7 @@ from dpu_agent.model.reasons import Reason
 from dpu_operator import cli
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.prerequisites import unchecked_lines
+from dpu_operator.hosts.plan import agenda
 from dpu_operator.model import objects
 from dpu_operator.plan.conditions import tenant_credentials_valid as credentials
 from dpu_operator.plan.delivery import agent_daemonset
@@ -232,7 +233,7 @@ def fields():
 
     def walk(node, prefix):
         for name, child in node["properties"].items():
-            if child["type"] == "object":
+            if "properties" in child:
                 walk(child, f"{prefix}{name}.")
             else:
                 enum = tuple(child.get("enum", ()))
@@ -251,7 +252,7 @@ def test_field_table_matches_the_crd():
         default, meaning = table[name]
         assert (default == "required") == field.required, name
         if field.default is not None:
-            assert default == f"`{field.default}`", name
+            assert default == "`" + json.dumps(field.default).strip('"') + "`", name
         elif default.startswith("`"):
             assert code_spans(default)[0] in fields(), name  # it falls back to another field
         assert set(field.enum) <= set(code_spans(f"{default} {meaning}")), name
@@ -291,8 +292,8 @@ def rendered(tmp_path_factory):
 
 def test_condition_table_is_complete(rendered):
     table = [code_spans(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
-    assert sorted(table) == sorted(condition["type"] for condition in rendered["conditions"])
-    assert {14: "Fourteen"}[len(table)] in (ROOT / "README.md").read_text()
+    assert sorted(table) == sorted([agenda.TYPE, *(condition["type"] for condition in rendered["conditions"])])
+    assert {15: "Fifteen"}[len(table)] in (ROOT / "README.md").read_text()
 
 
 def test_conditions_are_evaluated_in_the_documented_files(rendered):
@@ -300,7 +301,9 @@ def test_conditions_are_evaluated_in_the_documented_files(rendered):
         (code_spans(row[0]), code_spans(row[1])) for row in rows(section(page("development.md"), "### Conditions"))
     ]
     found = [kind for kinds, _ in table for kind in kinds]
-    assert sorted(found) == sorted(["Upgradeable", *(condition["type"] for condition in rendered["conditions"])])
+    assert sorted(found) == sorted(
+        ["Upgradeable", agenda.TYPE, *(condition["type"] for condition in rendered["conditions"])]
+    )
     for kinds, files in table:
         code = "".join((ROOT / file.replace("…", "operator/dpu_operator")).read_text() for file in files)
         assert [kind for kind in kinds if f'"{kind}"' not in code] == []

@@ -202,6 +202,14 @@ BY_TIME = Row(
             "state",
             stacked=True,
         ),
+        Lines(
+            "Hosts of spec.hosts by state",
+            f"sum by (state) ({current('rollout_hosts', 'resource', 'state')})",
+            "state",
+            stacked=True,
+            about="The hosts that the operator hands over or takes back.",
+            width=12,
+        ),
     ),
 )
 

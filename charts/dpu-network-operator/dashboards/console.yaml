@@ -699,6 +699,28 @@ data:
           }
          ],
          "id": 21
+        },
+        {
+         "title": "Hosts of spec.hosts by state",
+         "span": 12,
+         "targets": [
+          {
+           "expr": "sum by (state) (max by (resource, state) (dpu_operator_rollout_hosts{resource=~\"$tenant\"}))",
+           "refId": "A",
+           "legendFormat": "{{state}}"
+          }
+         ],
+         "type": "graph",
+         "stack": true,
+         "legend": {
+          "show": true
+         },
+         "yaxes": [
+          {
+           "format": "short"
+          }
+         ],
+         "id": 22
         }
        ]
       },
@@ -727,7 +749,7 @@ data:
            "format": "short"
           }
          ],
-         "id": 22
+         "id": 23
         },
         {
          "title": "Reconcile duration",
@@ -749,7 +771,7 @@ data:
            "format": "s"
           }
          ],
-         "id": 23
+         "id": 24
         },
         {
          "title": "Releases",
@@ -774,7 +796,7 @@ data:
            "type": "string"
           }
          ],
-         "id": 24
+         "id": 25
         }
        ]
       }

@@ -1457,16 +1457,69 @@ data:
        "repeatDirection": "h"
       },
       {
+       "type": "timeseries",
+       "transparent": false,
+       "transformations": [],
+       "options": {
+        "legend": {
+         "displayMode": "list",
+         "placement": "bottom",
+         "showLegend": true,
+         "calcs": []
+        },
+        "tooltip": {
+         "mode": "multi",
+         "sort": "asc"
+        }
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0,
+         "custom": {
+          "fillOpacity": 30,
+          "stacking": {
+           "mode": "normal"
+          }
+         }
+        },
+        "overrides": []
+       },
+       "id": 27,
+       "targets": [
+        {
+         "expr": "sum by (state) (max by (resource, state) (dpu_operator_rollout_hosts{resource=~\"$tenant\"}))",
+         "refId": "A",
+         "instant": false,
+         "range": true,
+         "legendFormat": "{{state}}"
+        }
+       ],
+       "title": "Hosts of spec.hosts by state",
+       "description": "The hosts that the operator hands over or takes back.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 24,
+        "x": 0,
+        "y": 69
+       },
+       "repeatDirection": "h"
+      },
+      {
        "type": "row",
        "collapsed": false,
-       "id": 27,
+       "id": 28,
        "panels": [],
        "title": "Operator",
        "gridPos": {
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 69
+        "y": 77
        }
       },
       {
@@ -1498,7 +1551,7 @@ data:
         },
         "overrides": []
        },
-       "id": 28,
+       "id": 29,
        "targets": [
         {
          "expr": "60 * sum by (result) (rate(dpu_operator_reconciles_total{resource=~\"$tenant\"}[5m]))",
@@ -1517,7 +1570,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 70
+        "y": 78
        },
        "repeatDirection": "h"
       },
@@ -1550,7 +1603,7 @@ data:
         },
         "overrides": []
        },
-       "id": 29,
+       "id": 30,
        "targets": [
         {
          "expr": "sum by (resource) (rate(dpu_operator_reconcile_seconds_sum{resource=~\"$tenant\"}[5m])) / (sum by (resource) (rate(dpu_operator_reconcile_seconds_count{resource=~\"$tenant\"}[5m])) > 0) or 0 * sum by (resource) (rate(dpu_operator_reconcile_seconds_count{resource=~\"$tenant\"}[5m]))",
@@ -1569,7 +1622,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 70
+        "y": 78
        },
        "repeatDirection": "h"
       },
@@ -1617,7 +1670,7 @@ data:
         },
         "overrides": []
        },
-       "id": 30,
+       "id": 31,
        "targets": [
         {
          "expr": "max by (resource, version) (dpu_operator_tenant_info{resource=~\"$tenant\"}) or label_replace(max by (version) (dpu_operator_info), \"resource\", \"the operator\", \"\", \"\")",
@@ -1636,7 +1689,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 70
+        "y": 78
        },
        "repeatDirection": "h"
       }

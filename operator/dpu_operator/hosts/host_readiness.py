@@ -1,6 +1,7 @@
 """Reads what the checks before a hand-over need in addition to the state of the host. It changes nothing."""
 
 import dataclasses
+import datetime as dt
 
 from dpu_operator.hosts.model import Inventory, Readiness
 from dpu_operator.hosts.plan.state import HostState
@@ -20,19 +21,21 @@ from dpu_operator.plan.tenant.topology import detect
 async def observe(
     infra_api: Cluster, tenant_api: Cluster, infra: InfraCluster, host: HostState, inventory: Inventory
 ) -> tuple[InfraCluster, Readiness]:
-    """Return `infra` with the permissions of the DPUs' kubeconfig for this host, and the other facts."""
+    """Return `infra` with the permissions of the DPUs' kubeconfig for this host, and the other facts.
+
+    `infra.operator_running` is set only if the caller is the operator. It may not impersonate ovnkube.
+    """
     identity = node_identity.find(host.side.tenant, detect(host.side.tenant))
     needed = RequiredPermissions(
         impersonate=identity.method is node_identity.IdentityMethod.BOOTSTRAP, nodes=(host.name,)
     )
     infra, access_error = await _with_permissions(infra_api, infra, needed)
-    lease = await once.seen(infra_api, PLACE)
-    hidden = lease.visibility is Visibility.FORBIDDEN
+    tries_webhook = identity.note and not infra.operator_running
     network_state = await once.seen(tenant_api, Ref(NETWORK_STATE, None, host.name))
     return infra, Readiness(
-        operator_running=None if hidden else snapshot.holder(lease.object, infra.now) is not None,
+        operator_running=infra.operator_running or await _operator_runs(infra_api, infra.now),
         access_error=access_error,
-        webhook_denial=await _webhook_denial(tenant_api, host.name) if identity.note else None,
+        webhook_denial=await _webhook_denial(tenant_api, host.name) if tries_webhook else None,
         network_state=network_state.object,
         network_state_forbidden=network_state.visibility is Visibility.FORBIDDEN,
         tenant=dataclasses.replace(
@@ -41,6 +44,11 @@ async def observe(
             multicast_namespaces=tuple(map(name_of, filter(networks.has_multicast, inventory.all(NAMESPACE)))),
         ),
     )
+
+
+async def _operator_runs(infra_api: Cluster, now: dt.datetime) -> bool | None:
+    lease = await once.seen(infra_api, PLACE)
+    return None if lease.visibility is Visibility.FORBIDDEN else snapshot.holder(lease.object, now) is not None
 
 
 async def _with_permissions(

@@ -108,3 +108,4 @@ _REDUCERS: dict[Kind, Callable[[Obj], Obj]] = {
     DISRUPTION_BUDGET: dict,
     NETWORK_CONFIG_POLICY: dict,
 }
+KINDS = tuple(_REDUCERS)

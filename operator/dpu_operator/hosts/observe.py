@@ -1,7 +1,7 @@
-"""Reads the tenant's host-related objects with its administrator's permissions. It changes nothing."""
+"""Reads the tenant's host-related objects. It changes nothing."""
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, HOSTS_REF, POOL_REF, SINGLE
@@ -38,23 +38,30 @@ _INFRASTRUCTURE = Ref(INFRASTRUCTURE, None, "cluster")
 _NETWORK = Ref(OPERATOR_NETWORK, None, "cluster")
 _OS_CONFIGS = Ref(MACHINE_OS_CONFIG, None, "")
 _OS_BUILDS = Ref(MACHINE_OS_BUILD, None, "")
-_HOST_OBJECTS = (
+HOST_OBJECTS = (
     POOLS, _OS_CONFIGS, _OS_BUILDS, CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE
 )  # fmt: skip
 
 
-def settings(namespace: str) -> set[Ref]:
+def settings(namespace: str, keys: Iterable[TenantKey]) -> set[Ref]:
     """Return what `read_tenant` reads, except for the objects on which the order of a transition's steps depends."""
-    return {*_HOST_OBJECTS, *(key.ref(namespace) for key in TenantKey)} - {POOLS, POOL_REF, HOSTS_REF}
+    return {*HOST_OBJECTS, *(key.ref(namespace) for key in keys)} - {POOLS, POOL_REF, HOSTS_REF}
 
 
-async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, Listing] | None = None) -> HostSide:
+async def read_tenant(
+    cluster: Cluster,
+    *,
+    namespace: str,
+    known: Mapping[Ref, Listing] | None = None,
+    keys: Iterable[TenantKey] = TenantKey,
+) -> HostSide:
     """Read the tenant.
 
     Args:
         cluster: its API server.
         namespace: its OVN-Kubernetes namespace.
         known: current listings that the caller already has.
+        keys: the objects of OVN-Kubernetes to read.
 
     Raises:
         ClusterError: the tenant does not respond.
@@ -62,7 +69,7 @@ async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, L
 
     """
     source = dict(known or {})
-    unread = [ref for ref in (*_HOST_OBJECTS, NODES, *(key.ref(namespace) for key in TenantKey)) if ref not in source]
+    unread = [ref for ref in (*HOST_OBJECTS, NODES, *(key.ref(namespace) for key in keys)) if ref not in source]
     source |= zip(unread, await map_concurrently(lambda ref: once.listed(cluster, ref), unread), strict=True)
     reduced = {NODES: source[NODES].reduced(tenant_node), CARDS: source[CARDS].reduced(card_state)}
     tenant = clusters.tenant_cluster(
@@ -71,7 +78,7 @@ async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, L
         credential=Credential(seen=Visibility.PRESENT),
         link=TenantLink(LinkState.UP),
     )
-    found = {ref: source[ref] for ref in _HOST_OBJECTS}
+    found = {ref: source[ref] for ref in HOST_OBJECTS}
     hidden = [ref.kind.plural for ref, each in found.items() if each.visibility is Visibility.FORBIDDEN]
     if hidden or tenant.nodes_visibility is not Visibility.PRESENT:
         raise UserError(

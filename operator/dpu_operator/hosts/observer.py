@@ -7,8 +7,9 @@ rollout. Each observation then costs a few small requests, and two more for each
 import dataclasses
 import datetime as dt
 from collections import defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, aclosing
+from typing import Protocol
 
 from dpu_operator.hosts import host_readiness
 from dpu_operator.hosts.inventory import InventoryReader
@@ -25,7 +26,7 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
-from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import clusters, once, snapshot
@@ -35,40 +36,59 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_shared.errors import UserError
 
 
+class InfraSource(Protocol):
+    """The infra cluster, as a command or the operator sees it."""
+
+    client: Cluster
+
+    async def read(self) -> InfraCluster: ...
+
+    async def aclose(self) -> None: ...
+
+
 def connect(config: Obj, tenant: Access, infra: Access | None) -> AbstractAsyncContextManager["Observer"]:
-    """Return an observer for `async with`. A take-back passes no `infra`, because that cluster may be gone."""
-    return aclosing(Observer(config, Cluster(tenant, manager=MANAGER), Cluster(infra) if infra else None))
+    """Return a command's observer for `async with`. A take-back passes no `infra`, because that cluster may be gone."""
+    source = _AdministratorsInfra(Cluster(infra), config) if infra else None
+    return aclosing(Observer(Cluster(tenant, manager=MANAGER), source, namespace=config["spec"]["tenantNamespace"]))
 
 
 class Observer:
-    """Reads the clusters. Every method raises a UserError if one is unreachable or rejects a request."""
+    """Reads the clusters. Every method raises a UserError if one is unreachable or rejects a request.
 
-    def __init__(self, config: Obj, tenant: Cluster, infra: Cluster | None) -> None:
+    Args:
+        tenant: its API server. It is closed with the observer.
+        infra: None in a take-back.
+        namespace: the tenant's namespace of OVN-Kubernetes.
+        keys: the objects of OVN-Kubernetes to read.
+
+    """
+
+    def __init__(
+        self, tenant: Cluster, infra: InfraSource | None, *, namespace: str, keys: Iterable[TenantKey] = TenantKey
+    ) -> None:
         self.tenant = tenant
         self.inventory = InventoryReader(tenant)
         self._infra = infra
-        self._config = config
-        self._tenant_lists = {ref: WatchedList(tenant, ref) for ref in (NODES, CARDS)}
-        self._infra_lists: dict[Ref, WatchedList] = {}
-        if infra is not None:
-            namespace = config["metadata"]["namespace"]
-            pods = WatchedList(infra, Ref(POD, namespace, ""), labels=OPERAND_SELECTOR, keep=operand_pod)
-            nodes = WatchedList(infra, NODES, keep=infra_node)
-            self._infra_lists = {NODES: nodes, Ref(POD, namespace, OPERAND_SELECTOR): pods}
+        self._namespace, self._keys = namespace, tuple(keys)
+        self._tenant_lists = {
+            NODES: WatchedList(tenant, NODES, keep=_without_images),
+            CARDS: WatchedList(tenant, CARDS),
+        }
         self._rendered: dict[str, Obj] = {}
         """Rendered MachineConfigs by name. They are large, and never change."""
 
     async def aclose(self) -> None:
-        """Close the clients first. A watch that is closed on its own starts a TLS shutdown that outlives the loop."""
-        for cluster in filter(None, (self.tenant, self._infra)):
-            await cluster.close()
-        for each in (*self._tenant_lists.values(), *self._infra_lists.values()):
+        """Close the client first. A watch that is closed on its own starts a TLS shutdown that outlives the loop."""
+        await self.tenant.close()
+        if self._infra:
+            await self._infra.aclose()
+        for each in self._tenant_lists.values():
             await each.aclose()
         await self.inventory.aclose()
 
     def watch_settings(self) -> None:
         """Watch the tenant's settings from now on. That pays off only if many observations follow."""
-        for ref in settings(self._config["spec"]["tenantNamespace"]):
+        for ref in settings(self._namespace, self._keys):
             self._tenant_lists.setdefault(ref, WatchedList(self.tenant, ref))
 
     async def observe(self, names: Collection[str] = ()) -> Observation:
@@ -84,12 +104,12 @@ class Observer:
             ):
                 nodes |= {name_of(node): node for node in listing.objects}
             known[NODES] = known[NODES]._replace(objects=tuple(nodes.values()))
-            side = await read_tenant(self.tenant, namespace=self._config["spec"]["tenantNamespace"], known=known)
+            side = await read_tenant(self.tenant, namespace=self._namespace, known=known, keys=self._keys)
             pods = await map_concurrently(self._pods_on, present)
             if present:
                 current = {pool_state.machine_state(nodes[name])[0] for name in present}
                 await self._read_rendered({pool_state.target(side.live.get(POOL_REF, {})), *current})
-        infra = await self._read_infra(self._infra) if self._infra else None
+        infra = await self._infra.read() if self._infra else None
         if infra is not None:
             snapshot.require_tenant(side.tenant, infra)
         return Observation(side, nodes, dict(zip(present, pods, strict=True)), dict(self._rendered), infra)
@@ -98,15 +118,17 @@ class Observer:
         """Read what the checks before a hand-over need in addition, including the permissions of the DPU."""
         if self._infra is None:
             raise TypeError("a hand-over needs the infra cluster")
-        with user_errors(self._infra.access, "read secrets and leases"):
-            infra, readiness = await host_readiness.observe(self._infra, self.tenant, dpu.infra, host, inventory)
+        client = self._infra.client
+        with user_errors(client.access, "read secrets and leases"):
+            infra, readiness = await host_readiness.observe(client, self.tenant, dpu.infra, host, inventory)
         return dataclasses.replace(dpu, infra=infra), readiness
 
     async def verify(self, seen: Observation, host: str, labels: Mapping[str, str]) -> list[Line]:
         """Send real traffic from a host that has been handed over, and return one line per check."""
         if self._infra is None or seen.infra is None:
             raise TypeError("a verification needs the infra cluster")
-        return await Verifier(self._infra, self.tenant, seen.infra, seen.side.tenant, labels=labels).verify(host)
+        on_dpus = None if seen.infra.operator_running else self._infra.client  # the operator may run no command there
+        return await Verifier(on_dpus, self.tenant, seen.infra, seen.side.tenant, labels=labels).verify(host)
 
     async def matching(self, selector: str) -> set[str]:
         """Return the names of the tenant's Nodes that match a label selector."""
@@ -130,15 +152,35 @@ class Observer:
             if found := (await once.seen(self.tenant, Ref(MACHINE_CONFIG, None, name))).object:
                 self._rendered[name] = found
 
-    async def _read_infra(self, api: Cluster) -> InfraCluster:
-        meta = self._config["metadata"]
+
+def _without_images(node: Obj) -> Obj:
+    return node | {"status": {key: value for key, value in map_at(node, "status").items() if key != "images"}}
+
+
+class _AdministratorsInfra:
+    """Reads the infra cluster for a command, whose resource may come from a file."""
+
+    def __init__(self, client: Cluster, config: Obj) -> None:
+        self.client, self._config = client, config
+        namespace = config["metadata"]["namespace"]
+        pods = WatchedList(client, Ref(POD, namespace, ""), labels=OPERAND_SELECTOR, keep=operand_pod)
+        self._lists = {NODES: WatchedList(client, NODES, keep=infra_node), Ref(POD, namespace, OPERAND_SELECTOR): pods}
+
+    async def aclose(self) -> None:
+        await self.client.close()
+        for each in self._lists.values():
+            await each.aclose()
+
+    async def read(self) -> InfraCluster:
+        api, meta = self.client, self._config["metadata"]
         resource = Ref(OVN_KUBE_CONFIG, meta["namespace"], meta["name"])
         refs = (resource, POOLS, Ref(CONFIG_MAP, meta["namespace"], ""))
         with user_errors(api.access, "list nodes and ovnkubeconfigs"):
-            source = defaultdict(Listing, {ref: await each.read() for ref, each in self._infra_lists.items()})
+            source = defaultdict(Listing, {ref: await each.read() for ref, each in self._lists.items()})
             source.update(zip(refs, await map_concurrently(lambda ref: once.listed(api, ref), refs), strict=True))
         live = source[resource].one(resource.name).object
         meta = {**meta, "uid": text_at(live, "metadata", "uid")}
-        config = {**self._config, "metadata": meta, "status": map_at(live, "status")}
+        spec = self._config["spec"] | {"hosts": map_at(live, "spec", "hosts")}  # what the operator acts on
+        config = {**self._config, "metadata": meta, "spec": spec, "status": map_at(live, "status")}
         now = dt.datetime.now(dt.UTC)
         return clusters.infra_cluster(source, config, others=(), delivery=snapshot.delivery(source), now=now)

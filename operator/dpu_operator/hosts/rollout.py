@@ -130,6 +130,9 @@ class Rollout:
     async def _step(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
         try:
             transition.plan(seen)
+            if not transition.mover.may_move(transition.host.node):
+                self.transitions = [each for each in self.transitions if each is not transition]
+                return
             started = transition.status is Status.NOT_STARTED and await self._start(transition, clusters, seen)
             if started and transition.verifies:
                 return  # the start has changed the Node, so the first step needs a new observation
@@ -140,7 +143,7 @@ class Rollout:
         except ClusterUnreachableError as error:
             transition.lines = _waiting_for_server(error)
         except UserError as error:
-            transition.fail(Failure(ERROR, (f"error: {error.message}", error.hint)))
+            transition.fail(Failure(ERROR, (f"error: {error.message}", error.hint), cause=(error.message,)))
         self.first_failure = self.first_failure or transition.failure
 
     async def _start(self, transition: Transition, clusters: Observer, seen: Observation) -> bool:

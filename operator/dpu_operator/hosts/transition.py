@@ -7,10 +7,13 @@ Node, so it can be interrupted at any point and resumes when it is run again.
 import enum
 import time
 from collections.abc import Collection, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
+from functools import partial
 
 from dpu_operator.apply.eviction import EvictionState, evict
 from dpu_operator.hosts.model import Readiness
+from dpu_operator.hosts.mover import COMMAND, Mover
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import hand_over, steps, take_back
 from dpu_operator.hosts.plan.checks import preflight
@@ -18,14 +21,15 @@ from dpu_operator.hosts.plan.checks.placement import Placement, is_accepted
 from dpu_operator.hosts.plan.checks.result import Check, Result
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import replacements
-from dpu_operator.hosts.plan.state import EVICTED, HostState
+from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Action, Phase, Verify, Wait, pod_name, remaining
 from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.nodes.host_label import Progress, is_in_transition
+from dpu_operator.plan.nodes.host_label import EVICTED, MOVED_BY, Progress, is_in_transition
 from dpu_shared.errors import UserError
 
 ERROR, REJECTED, TIMED_OUT, INTERRUPTED = 1, 3, 4, 130
@@ -53,6 +57,12 @@ class Failure:
     lines: tuple[str, ...]
     by_check: bool = False
     """Whether a check failed, in which case the command has not changed the host."""
+    cause: tuple[str, ...] = ()
+    """`lines` without the advice that applies only to a command, if they have any."""
+
+    @property
+    def summary(self) -> str:
+        return " ".join(self.cause or self.lines)
 
 
 class Transition:
@@ -62,6 +72,7 @@ class Transition:
         name: the host.
         seen: the first observation.
         verify: whether to verify a hand-over. If None, only a verification that an earlier command began is finished.
+        mover: who moves the host.
 
     """
 
@@ -69,10 +80,11 @@ class Transition:
     phases: Sequence[Phase]
     """The phases that remain."""
 
-    def __init__(self, name: str, seen: Observation, *, verify: bool | None) -> None:
+    def __init__(self, name: str, seen: Observation, *, verify: bool | None, mover: Mover = COMMAND) -> None:
         if name not in seen.nodes:
             raise _unknown_node(name, seen)
         self.name = name
+        self.mover = mover
         self.verifies = seen.infra is not None and (seen.host(name).is_unverified if verify is None else verify)
         self.status = Status.NOT_STARTED
         self.lines: Sequence[str] = ()
@@ -131,13 +143,14 @@ class Transition:
         """Run the checks, and fail if one does. A host that needs no change is not checked."""
         dpu, readiness = seen.dpus.get(self.name), Readiness()
         if seen.infra is None:
-            self.checks = preflight.before_take_back(self.host, placement)
+            self.checks = await self.mover.compute(partial(preflight.before_take_back, self.host, placement))
         elif dpu and hand_over.is_complete(self.host):
             self.checks = []
         else:
             if dpu:
                 dpu, readiness = await clusters.readiness(self.host, dpu, placement.inventory)
-            self.checks = preflight.before_hand_over(self.host, dpu, seen.plan, readiness, placement)
+            checks = partial(preflight.before_hand_over, self.host, dpu, seen.plan, readiness, placement)
+            self.checks = await self.mover.compute(checks)
         if failures := self.messages(Result.FAILED):
             self.fail(Failure(REJECTED, failures, by_check=True))
 
@@ -149,11 +162,23 @@ class Transition:
             self.fail(Failure(REJECTED, ("Another command has reversed the direction, so this one stops.",)))
             return
         step = self.phases[0].step if self.phases else None
+        if self.is_under_way and self._claim and not (isinstance(step, Action) and step.patch and not step.evict):
+            step = Action(f"Take over {self.name} from the operator.", steps.node_patch(self.host))
         if isinstance(step, Wait):
             self.lines = [step.message]
         elif isinstance(step, Action):
+            turn = nullcontext(None) if self.is_under_way else self.mover.turn(api, self.name)
             with user_errors(api.access, "change nodes and evict pods", which="tenant"):
-                await self._execute(api, step)
+                async with turn as wait:
+                    if wait:
+                        self.lines = [wait.message]
+                    else:
+                        await self._execute(api, step)
+
+    @property
+    def _claim(self) -> Obj:
+        """The change of the Node's annotations that records who moves the host."""
+        return {} if self.host.annotations.get(MOVED_BY, "") == self.mover.name else {MOVED_BY: self.mover.name or None}
 
     async def poll_replacements(self, clusters: Observer, accepted: Collection[str], *, others_return: bool) -> bool:
         """Return whether the evicted workloads have started again. Fail if one takes too long.
@@ -181,7 +206,7 @@ class Transition:
         if time.monotonic() >= self._replacement_deadline:
             lines = [f"{name} lacks a replica after its eviction. {detail}" for name, detail in details.items()]
             advice = f"Fix the cause and run this again, or add --allow-stranded {' '.join(map(quoted, pending))}."
-            self.fail(Failure(REJECTED, (*lines, advice)))
+            self.fail(Failure(REJECTED, (*lines, advice), cause=tuple(lines)))
         return False
 
     def finish(self, seen: Observation) -> None:
@@ -204,7 +229,8 @@ class Transition:
         if action.apply:
             await api.apply(ref_of(action.apply), action.apply)
         if action.patch:
-            if not await patch_node(api, self.name, action.patch):
+            metadata = action.patch["metadata"] | {"annotations": action.patch["metadata"]["annotations"] | self._claim}
+            if not await patch_node(api, self.name, action.patch | {"metadata": metadata}):
                 self.lines = ()
                 return
             self._initial_progress = None
@@ -220,6 +246,31 @@ class Transition:
             EvictionState.BLOCKED: f"permission to evict pod {pod_name(pod)}",
         }.get(result.state)
         return Wait(subject, f"The tenant says{steps.quoted(result.message)}.").message if subject else ""
+
+
+async def check_all(
+    clusters: Observer, names: Sequence[str], *, verify: bool | None, accepted: Collection[str], mover: Mover = COMMAND
+) -> list[Transition]:
+    """Return the checked transitions of these hosts, in the order in which they start.
+
+    Args:
+        clusters: both clusters, or only the tenant for a take-back.
+        names: the hosts.
+        verify: as for `Transition`.
+        accepted: the workloads that may be left without a node.
+        mover: who moves the hosts.
+
+    """
+    seen = await clusters.observe(names)
+    transitions = [Transition(name, seen, verify=verify, mover=mover) for name in names]
+    moving = [each.name for each in transitions if each.changes_host]
+    placement = Placement(seen, moving, await clusters.inventory.read(partial=True), accepted)
+    await map_concurrently(lambda each: each.check(clusters, seen, placement), transitions)
+    for each in transitions:
+        if not (each.failure or each.phases or each.host.evicted):
+            each.finish(seen)
+    # A host that has moved but is not finished goes first: whatever is wrong with it may happen to the others too.
+    return sorted(transitions, key=lambda each: each.changes_host)
 
 
 def _unknown_node(name: str, seen: Observation) -> UserError:

@@ -49,11 +49,12 @@ class Verifications:
             del self._tasks[transition.name]
             raise
         except UserError as error:
-            failure = Failure(ERROR, (f"error: {error.message}", error.hint, _ADVICE))
+            failure = Failure(ERROR, (f"error: {error.message}", error.hint, _ADVICE), cause=(error.message,))
             await _fail(clusters, transition, "it could not run", failure)
             return
         if checks := ", ".join(line.check for line in lines if line.outcome is Outcome.FAILED):
-            await _fail(clusters, transition, checks, Failure(REJECTED, (*_messages(lines, Outcome.FAILED), _ADVICE)))
+            cause = tuple(_messages(lines, Outcome.FAILED))
+            await _fail(clusters, transition, checks, Failure(REJECTED, (*cause, _ADVICE), cause=cause))
             return
         transition.warnings = _messages(lines, Outcome.WARNING)
         await _patch(clusters, transition, {"metadata": {"annotations": {UNVERIFIED: None, FAILED_CHECKS: None}}})

@@ -1,10 +1,11 @@
-"""A collection that a long-running command lists once, and then keeps current with a watch."""
+"""A collection that a hand-over or take-back lists once, and then keeps current with a watch."""
 
 import asyncio
 from collections.abc import Callable
 from contextlib import aclosing, suppress
 
 from dpu_operator.kinds import Obj
+from dpu_operator.kube.budget import Share, estimate_memory
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.listwatch import SILENCE, WATCH_SECONDS
 from dpu_operator.kube.stream import Stream
@@ -30,6 +31,7 @@ class WatchedList:
         self._labels = labels
         self._keep = keep
         self._objects: dict[str, Obj] = {}
+        self._share = Share(cluster.budget.stored, ref.kind.plural) if cluster.budget else None
         self._stream: Stream | None = None
         self._watch: asyncio.Task[None] | None = None
 
@@ -45,10 +47,14 @@ class WatchedList:
                     raise
                 return Listing((), Visibility.FORBIDDEN if error.status == 403 else Visibility.UNSERVED)
             self._objects = {full_name(obj): obj for obj in objects}
+            if self._share:
+                self._share.resize(memory=estimate_memory(objects), objects=len(objects))
             await self._start_watch(version)
         return Listing(tuple(self._objects.values()), Visibility.PRESENT)
 
     async def aclose(self) -> None:
+        if self._share:
+            self._share.close()
         if self._watch is not None:
             self._watch.cancel()
             await asyncio.wait([self._watch])
@@ -72,7 +78,15 @@ class WatchedList:
             async with aclosing(stream), asyncio.timeout(SILENCE) as silence:
                 async for event, obj in stream:
                     silence.reschedule(asyncio.get_running_loop().time() + SILENCE)
-                    if event == "DELETED":
-                        self._objects.pop(full_name(obj), None)
-                    elif event != "BOOKMARK":
-                        self._objects[full_name(obj)] = self._keep(obj)
+                    if event != "BOOKMARK":
+                        self._store(full_name(obj), None if event == "DELETED" else self._keep(obj))
+
+    def _store(self, name: str, obj: Obj | None) -> None:
+        before = self._objects.get(name)
+        if obj is None:
+            self._objects.pop(name, None)
+        else:
+            self._objects[name] = obj
+        if share := self._share:
+            growth = estimate_memory(obj or {}) - estimate_memory(before or {})
+            share.resize(memory=share.memory + growth, objects=len(self._objects))

@@ -187,6 +187,17 @@ class Counts:
 
 
 @dataclass(frozen=True, slots=True)
+class HostsReport:
+    """The progress of `spec.hosts`."""
+
+    condition: Condition
+    status: Obj
+    """The value of `status.hosts`."""
+    counts: Mapping[str, int]
+    """The number of hosts by state, for the metrics."""
+
+
+@dataclass(frozen=True, slots=True)
 class TenantPlan:
     """The plan for one OVNKubeConfig. `conditions` describe the observed state, before the steps are executed."""
 
@@ -229,3 +240,5 @@ class TenantPlan:
     """The tenant nodes that the DPUs are mapped to, whether or not they can serve them yet."""
     host_work: HostWork | None = None
     """The steps for draining hosts and recreating their pods. None if drains are off and no DPU has rebooted."""
+    hosts: HostsReport | None = None
+    """None if the resource has no `spec.hosts`, and no host of it is under way."""

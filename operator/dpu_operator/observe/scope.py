@@ -24,7 +24,7 @@ from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION
 from dpu_operator.plan.maintenance.reboots import BY_DPU, HOST_OVNKUBE, SANDBOX, is_device
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE, EXCLUDED
-from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, PROGRESS
+from dpu_operator.plan.nodes.host_label import EVICTED, FAILED_CHECKS, MOVED_BY, PROGRESS
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION, GATEWAY_ANNOTATION
 from dpu_operator.plan.pods import symptoms
 from dpu_operator.plan.reports import REPORT_MAX_AGE
@@ -212,6 +212,7 @@ TENANT_NODE_ANNOTATIONS = frozenset(
         symptoms.CHASSIS_ID, symptoms.DPU_HOST_ADDR, symptoms.MGMT_PORT, symptoms.SUBNETS,
         ENCAP_ANNOTATION, GATEWAY_ANNOTATION,
         HELD_FOR, CORDONED_BEFORE, EXCLUDED, DRAINED_SINCE, PROGRESS, EMPTIED_FOR, FAILED_CHECKS, CURRENT_CONFIG,
+        MOVED_BY, EVICTED,
     }
 )  # fmt: skip
 """The annotations of a tenant's Node that the plan reads."""

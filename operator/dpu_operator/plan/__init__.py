@@ -6,7 +6,7 @@ which host, and the objects for their pods), and `compose` then adds everything 
 these subpackages uses only those after it: conditions, pods, ovnkube, nodes, tenant.
 """
 
-from dpu_operator.plan.compose import copy_step, plan, with_failures
+from dpu_operator.plan.compose import copy_step, plan, with_failures, with_hosts
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.drains import all_gates_opened, in_removal
 from dpu_operator.plan.missed_copies import missed_copies
@@ -15,5 +15,5 @@ from dpu_operator.plan.removal import drained_removal, removal
 
 __all__ = [
     "Basis", "all_gates_opened", "copy_step", "drained_removal", "full_plan", "in_removal", "machine_config_name",
-    "missed_copies", "partial_plan", "plan", "removal", "with_failures",
+    "missed_copies", "partial_plan", "plan", "removal", "with_failures", "with_hosts",
 ]  # fmt: skip

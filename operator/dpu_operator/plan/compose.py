@@ -8,7 +8,7 @@ from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref, ref_of
-from dpu_operator.model.planned import Apply, Condition, Delete, Problem, Step, TenantPlan, Truth
+from dpu_operator.model.planned import Apply, Condition, Delete, HostsReport, Problem, Step, TenantPlan, Truth
 from dpu_operator.model.prose import counted
 from dpu_operator.plan import drains
 from dpu_operator.plan.cluster_identity import tenant_id, verified
@@ -136,6 +136,14 @@ def with_failures(plan_: TenantPlan, failures: tuple[str, ...]) -> TenantPlan:
     return dataclasses.replace(
         plan_, conditions=tuple(degraded if c.type == "Degraded" else c for c in plan_.conditions)
     )
+
+
+def with_hosts(plan_: TenantPlan, report: HostsReport | None) -> TenantPlan:
+    """Add the progress of `spec.hosts`, which is planned separately."""
+    if report is None:
+        return plan_
+    conditions = summary.with_condition(plan_.conditions, report.condition)
+    return dataclasses.replace(plan_, conditions=conditions, hosts=report)
 
 
 def copy_step(key: TenantKey, obj: Obj, ref: Ref, config: Obj, *, uid: str = "") -> Apply:

@@ -171,6 +171,12 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
         {(name, host): 1 for name, each in counts.items() for host in each.without_dpu[:NAMED]},
     )
     yield _gauge(
+        "rollout_hosts",
+        "Number of hosts in spec.hosts, by whether they are done, in progress or waiting.",
+        ("resource", "state"),
+        {(name, state): n for name, plan in plans.items() if plan.hosts for state, n in plan.hosts.counts.items()},
+    )
+    yield _gauge(
         "dpu_waits_for_host_timestamp_seconds",
         "Time since which the drain of a DPU has been waiting for the drain of its host.",
         ("resource", "dpu", "host"),

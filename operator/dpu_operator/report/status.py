@@ -14,10 +14,10 @@ def build_status(plan: TenantPlan, *, before: Obj, generation: int, now: dt.date
     """Build the whole status. A condition keeps its lastTransitionTime from `before` while its status is the same."""
     known = {c["type"]: c for c in before.get("conditions", [])}
     conditions = [_condition(c, known.get(c.type), generation, now) for c in plan.conditions]
-    counts = plan.counts
+    counts, hosts = plan.counts, plan.hosts.status if plan.hosts else None
     return {
         "observedGeneration": generation,
-        "state": state(plan.conditions, counts),
+        "state": state(plan.conditions, counts, hosts),
         "conditions": conditions,
         "dpus": {
             "total": counts.total,
@@ -25,13 +25,14 @@ def build_status(plan: TenantPlan, *, before: Obj, generation: int, now: dt.date
             "configured": counts.configured,
             "unwell": list(counts.unwell)[:20],
         },
+        **({"hosts": hosts} if hosts or "hosts" in before else {}),
         "findings": plan.findings,
         "relatedObjects": [_related(obj) for obj in plan.desired if obj["kind"] in _RELATED_KINDS],
         **{key: bounded(plan.facts.get(key) or before.get(key, ""), limit) for key, limit in _FACTS.items()},
     }
 
 
-def state(conditions: Sequence[Condition], counts: Counts) -> str:
+def state(conditions: Sequence[Condition], counts: Counts, hosts: Obj | None = None) -> str:
     """Return `Ready` or the most important reason, followed by the progress if there is any, as in `Updating 1/3`."""
     by_type = {condition.type: condition for condition in conditions}
     summary = [by_type[kind] for kind in ("Degraded", "Progressing") if kind in by_type]
@@ -43,6 +44,8 @@ def state(conditions: Sequence[Condition], counts: Counts) -> str:
         found = min(others, key=lambda each: (each.reason.course is Course.PLANNED, each.type in TYPES), default=None)
     if found is None:
         return "Ready"
+    if hosts and found.reason in (Reason.HANDING_OVER, Reason.TAKING_BACK):
+        return f"{found.reason} {hosts['done']}/{hosts['total']}"
     if found.reason in _COUNTED and counts.total:
         done = counts.updated if found.reason is Reason.UPDATING else counts.serving
         return f"{found.reason} {done}/{counts.total}"

@@ -4,12 +4,12 @@ import asyncio
 import dataclasses
 import datetime as dt
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from dpu_operator.kinds import EVENT, OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.model.objects import Ref
-from dpu_operator.model.planned import TenantPlan
+from dpu_operator.model.planned import Condition, TenantPlan
 from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.plan.conditions import reconcile_failed
 from dpu_operator.report import events, status
@@ -60,6 +60,11 @@ class StatusWriter:
             await self.write(dataclasses.replace(last, conditions=conditions), config, only_conditions=True)
         except ClusterError as failure:
             logger.warning("The status could not be written: %s", failure)
+
+    async def announce(self, notes: Iterable[Condition], config: Obj) -> None:
+        """Post an Event for each step of a condition that does not change its status or reason."""
+        for note in notes:
+            await self._post(events.event_for(note, config, self._clock()))
 
     def _newest(self, config: Obj) -> Obj:
         """Return the resource with our last status, which the watch may not have delivered yet."""

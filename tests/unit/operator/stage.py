@@ -102,7 +102,7 @@ class Stage:
     def tenant(self):
         return next(iter(self.tenants.values()))
 
-    def create_cluster(self, access, *, permit=None, budget=None):
+    def create_cluster(self, access, *, permit=None, budget=None, manager=None):
         """Replace `Cluster(...)` in the controller. A tenant's client is recognized by having a budget."""
         if budget is None:
             return self.infra

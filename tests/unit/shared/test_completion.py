@@ -79,6 +79,6 @@ def test_zsh_has_a_script_of_its_own(capsys, program):
     ("line", "offered"),
     [("hosts hand-over h", ["hosts-1"]), ("explain ", ["nodes-1", "other"]), ("status --tenant t", ["tenants-1"])],
 )
-def test_names_are_completed_with_the_programs_answer(capsys, line, offered):
+def test_names_are_completed_with_the_programs_output(capsys, line, offered):
     program = 'dpu-operator() { [[ $1 = __names ]] && echo "$2-1 other"; }'
     assert completed(capsys, f"dpu-operator {line}", setup=program) == offered

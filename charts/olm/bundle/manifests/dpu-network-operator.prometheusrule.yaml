@@ -30,6 +30,19 @@ spec:
         description: |
           {{ $labels.resource }} is Degraded. That condition in `oc get okc -A -o yaml` has the cause and the remedy.
         runbook: docs/troubleshooting.md#available-progressing-degraded
+    - alert: DPUHostRolloutStopped
+      expr: |
+        max by (namespace, resource) (
+          dpu_operator_condition{type="HostsRolledOut", reason=~"HostMoveFailed|HostCheckFailed"}
+        )
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: The operator has stopped handing hosts over or taking them back.
+        description: |
+          HostsRolledOut of {{ $labels.resource }} in `oc get okc -A -o yaml` names the host, the cause, and how to resume.
+        runbook: docs/troubleshooting.md#hostsrolledout
     - alert: DPUTenantUnreachable
       expr: |
         max by (namespace, resource) (

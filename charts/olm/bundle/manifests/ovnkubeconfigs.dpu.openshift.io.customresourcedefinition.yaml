@@ -84,6 +84,11 @@ spec:
       priority: 1
       jsonPath: .status.conditions[?(@.type=="Degraded")].status
       description: Whether an administrator has to act
+    - name: Hosts
+      type: string
+      priority: 1
+      jsonPath: .status.conditions[?(@.type=="HostsRolledOut")].reason
+      description: The state of the hand-overs and take-backs in spec.hosts
     schema:
       openAPIV3Schema:
         type: object
@@ -251,6 +256,151 @@ spec:
                     description: recreatePods controls whether pods that lost their network in a reboot of their host's DPU
                       are evicted, so that their controllers recreate them. One of Enabled and Disabled; the default is Disabled.
                       The tenant's kubeconfig needs the same permissions as for drainHosts.
+              hosts:
+                type: object
+                description: hosts lets the operator hand the tenant's hosts over to their DPUs, which drains and reboots
+                  each once. If it is omitted, no host starts to move. Only takeBack gives a host its own network again. The
+                  tenant's administrator must apply what `dpu-operator hosts manifests` prints.
+                properties:
+                  names:
+                    type: array
+                    maxItems: 1000
+                    x-kubernetes-list-type: set
+                    description: names selects at most 1000 of the tenant's Nodes, in addition to those of selector.
+                    items:
+                      type: string
+                      maxLength: 253
+                      description: The name of a Node.
+                      x-kubernetes-validations:
+                      - rule: self.matches('^[a-z0-9][-a-z0-9.]*$')
+                        message: 'names must list names of the tenant''s Nodes: write lower-case letters, digits, ''-'' and
+                          ''.'' only.'
+                  selector:
+                    type: object
+                    x-kubernetes-map-type: atomic
+                    description: selector selects the tenant's Nodes by their labels. It must not be empty. Every DPU may
+                      act as the kubelet of each selected node that a DPU claims, so select only nodes that have one.
+                    x-kubernetes-validations:
+                    - rule: (has(self.matchLabels) && size(self.matchLabels) > 0) || (has(self.matchExpressions) && size(self.matchExpressions)
+                        > 0)
+                      message: 'selector must not be empty, which would select every node: write matchLabels or matchExpressions,
+                        or leave the field out.'
+                    properties:
+                      matchLabels:
+                        type: object
+                        maxProperties: 32
+                        description: matchLabels are at most 32 labels that a Node must have.
+                        additionalProperties:
+                          type: string
+                          maxLength: 63
+                      matchExpressions:
+                        type: array
+                        maxItems: 32
+                        x-kubernetes-list-type: atomic
+                        description: matchExpressions are at most 32 requirements that a Node must meet.
+                        items:
+                          type: object
+                          description: A requirement for one label.
+                          required:
+                          - key
+                          - operator
+                          x-kubernetes-validations:
+                          - rule: (self.operator in ['In', 'NotIn']) == (has(self.values) && size(self.values) > 0)
+                            message: values must be given for In and NotIn, and only for these.
+                          properties:
+                            key:
+                              type: string
+                              minLength: 1
+                              maxLength: 317
+                              description: key is the label's key.
+                            operator:
+                              type: string
+                              enum:
+                              - In
+                              - NotIn
+                              - Exists
+                              - DoesNotExist
+                              description: operator is one of In, NotIn, Exists and DoesNotExist.
+                            values:
+                              type: array
+                              maxItems: 1000
+                              x-kubernetes-list-type: atomic
+                              description: values are the label's values for In and NotIn.
+                              items:
+                                type: string
+                                maxLength: 63
+                  takeBack:
+                    type: array
+                    maxItems: 1000
+                    x-kubernetes-list-type: set
+                    description: takeBack names at most 1000 hosts that get their own network back, which drains and reboots
+                      each. It overrides names and selector.
+                    items:
+                      type: string
+                      maxLength: 253
+                      description: The name of a Node.
+                      x-kubernetes-validations:
+                      - rule: self.matches('^[a-z0-9][-a-z0-9.]*$')
+                        message: 'takeBack must list names of the tenant''s Nodes: write lower-case letters, digits, ''-''
+                          and ''.'' only.'
+                  maxUnavailable:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 1000
+                    default: 1
+                    description: maxUnavailable is how many hosts may be in progress at once after the first, from 1 to 1000.
+                      Hosts that a command moves, or that are drained for their DPUs, also count. The default is 1.
+                  verification:
+                    type: string
+                    enum:
+                    - Enabled
+                    - Disabled
+                    default: Enabled
+                    description: verification is whether each host is tested with real traffic before it is uncordoned. One
+                      of Enabled and Disabled; the default is Enabled.
+                  verificationLabels:
+                    type: object
+                    maxProperties: 32
+                    description: verificationLabels are at most 32 labels for the test's objects, if a policy requires them.
+                    additionalProperties:
+                      type: string
+                      maxLength: 63
+                  allowStranded:
+                    type: array
+                    maxItems: 1000
+                    x-kubernetes-list-type: set
+                    description: allowStranded lists at most 1000 workloads that may be left Pending or without a network,
+                      each as namespace/kind/name. The item all accepts that for every workload.
+                    items:
+                      type: string
+                      maxLength: 381
+                      description: A workload, or all.
+                      x-kubernetes-validations:
+                      - rule: self.matches('^(all|[^/A-Z]+/[^/A-Z]+/[^/A-Z]+)$')
+                        message: 'allowStranded must list workloads: write namespace/kind/name in lower case, for example
+                          shop/statefulset/db, or all.'
+                  timeoutSeconds:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 604800
+                    default: 3600
+                    description: timeoutSeconds is how long one host may take before the rollout stops, from 1 to 604800.
+                      The default is 3600.
+                  paused:
+                    type: boolean
+                    default: false
+                    description: paused keeps further hosts from starting. Those under way are finished, because they may
+                      have no network. The default is false.
+                  attempt:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 1000000
+                    default: 1
+                    description: 'attempt resumes a rollout that a failure has stopped: increase it. From 1 to 1000000; the
+                      default is 1.'
           status:
             type: object
             description: status is the most recently observed state. The operator writes it.
@@ -340,6 +490,74 @@ spec:
                     items:
                       type: string
                       maxLength: 253
+              hosts:
+                type: object
+                description: hosts is the progress of spec.hosts. The progress of each host is on its Node.
+                properties:
+                  total:
+                    type: integer
+                    format: int32
+                    minimum: 0
+                    description: total is how many hosts are selected, to be taken back, or still under way.
+                  done:
+                    type: integer
+                    format: int32
+                    minimum: 0
+                    description: done is how many of them need no further change.
+                  pending:
+                    type: array
+                    maxItems: 50
+                    x-kubernetes-list-type: atomic
+                    description: pending lists at most 50 of the others, those under way first.
+                    items:
+                      type: object
+                      description: A host that has yet to move.
+                      required:
+                      - name
+                      - action
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: name is the tenant's Node.
+                        action:
+                          type: string
+                          maxLength: 63
+                          description: action is HandOver or TakeBack.
+                        message:
+                          type: string
+                          maxLength: 4096
+                          description: message is what is being done or waited for. It is empty until the host's turn.
+                  failures:
+                    type: array
+                    maxItems: 2
+                    x-kubernetes-list-type: atomic
+                    description: failures has the first failure of each action. No further host starts that action.
+                    items:
+                      type: object
+                      description: A host that has failed.
+                      required:
+                      - name
+                      - action
+                      - attempt
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: name is the tenant's Node.
+                        action:
+                          type: string
+                          maxLength: 63
+                          description: action is HandOver or TakeBack.
+                        attempt:
+                          type: integer
+                          format: int32
+                          minimum: 1
+                          description: attempt is the spec.hosts.attempt that has failed.
+                        message:
+                          type: string
+                          maxLength: 4096
+                          description: message is the cause.
               findings:
                 type: object
                 description: findings are the facts about DPUs and hosts that only the running operator can determine. The

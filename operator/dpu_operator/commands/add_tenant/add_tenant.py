@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from dpu_operator.commands.add_tenant import endpoint, kubeconfigs, observe, plan, revocation
-from dpu_operator.commands.add_tenant.admission import Consent, admitted_hosts
+from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
 from dpu_operator.commands.add_tenant.options import SetupOptions
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
@@ -14,6 +14,7 @@ from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.prompt import is_unattended, require_confirmation
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
+from dpu_operator.hosts.plan.admission import admitted_hosts
 from dpu_operator.hosts.plan.changes import Change, changes
 from dpu_operator.kinds import NODE, SERVICE_ACCOUNT, Obj
 from dpu_operator.kube.access import Access

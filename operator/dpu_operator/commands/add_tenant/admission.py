@@ -4,19 +4,19 @@ A DPU can write its own Node's annotations, including the name of its host and t
 as that node's kubelet, and gets the Secrets and tokens of its pods. So a DPU's claim alone admits nothing.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from dataclasses import dataclass
 
+from dpu_operator.hosts.plan.admission import admitted_hosts
 from dpu_operator.hosts.plan.mapped import Host, find_hosts
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import labels_of, list_at, name_of
+from dpu_operator.model.fields import labels_of, name_of
 from dpu_operator.model.prose import listed
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.nodes.overrides import TENANT_NODE_VARIABLE, override_variables
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import node_user
 from dpu_shared.errors import UserError
 
 
@@ -81,13 +81,6 @@ def decide(infra: InfraCluster, tenant: TenantCluster, role: Obj | None, consent
     return Admission(
         tuple(sorted(hosts)), tuple(sorted(hosts - before)), tuple(sorted(before - hosts)), tuple(warnings)
     )
-
-
-def admitted_hosts(role: Obj | None) -> Iterator[str]:
-    for rule in list_at(role, "rules"):
-        if "users" in (rule.get("resources") or ()):
-            names = rule.get("resourceNames") or ()
-            yield from (name.removeprefix(node_user("")) for name in names if name.startswith(node_user("")))
 
 
 def _is_contradicted(host: Host, tenant: TenantCluster) -> bool:

@@ -7,7 +7,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
-from dpu_operator.commands.files import yaml_files
+from dpu_operator.commands.files import hosts_field, yaml_files
 from dpu_operator.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_shared.errors import UserError
@@ -58,7 +58,7 @@ MAX_REPOSITORIES = 32
 NOT_DPUS = ("master", "worker", "arbiter")
 _REQUIRED = ("kubeConfigFile", "poolName")
 _TOP = ("apiVersion", "kind", "metadata", "spec", "status")
-_SPEC = (*FIELDS, "allowedImageRepositories", "hostConfig", "maintenance")
+_SPEC = (*FIELDS, "allowedImageRepositories", "hostConfig", "maintenance", "hosts")
 _COMMON_METADATA = ("name", "namespace", "labels", "annotations")
 """The metadata fields that users normally set."""
 _METADATA = (
@@ -110,6 +110,7 @@ def read_config(path: Path) -> tuple[Obj, Obj]:
     host_config = {key: value for key, value in host_config.items() if value is not None}
     HostConfig.from_spec(host_config)
     MaintenanceSettings.from_spec(stated)
+    _check_hosts(path, stated.get("hosts", {}))
     host = {"bridge": "br-ex", "hardwareOffload": "Enabled", "maxDisruption": "None", "mode": "Enforce"}
     # No uid: a reference to a nonexistent owner would get the rendered objects garbage-collected.
     meta = {"namespace": "default", "generation": 1}
@@ -118,6 +119,16 @@ def read_config(path: Path) -> tuple[Obj, Obj]:
         "metadata": {**meta, **metadata},
         "spec": {"tenantNamespace": "openshift-ovn-kubernetes", **stated, "hostConfig": {**host, **host_config}},
     }
+
+
+def _check_hosts(path: Path, hosts: Any) -> None:
+    if not isinstance(hosts, dict):
+        raise UserError(f"In {path}, spec.hosts is not a mapping.", "Write it like this: {names: [worker-0]}.")
+    _check_fields(path, hosts, tuple(hosts_field.RULES), "spec.hosts.")
+    for name, value in hosts.items():
+        is_valid, required = hosts_field.RULES[name]
+        if value is not None and not is_valid(value):
+            raise UserError(f"In {path}, spec.hosts.{name} is not valid.", f"Write {required}.")
 
 
 def _check_repositories(path: Path, repositories: Any) -> None:

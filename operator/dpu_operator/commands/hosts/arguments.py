@@ -6,6 +6,7 @@ from argparse import ArgumentParser
 from dpu_operator.commands.common.arguments import (
     Commands,
     add_command,
+    add_filename,
     add_output,
     add_resource,
     add_tenant_cluster,
@@ -17,7 +18,15 @@ from dpu_operator.commands.common.arguments import (
     non_empty,
     number,
 )
-from dpu_operator.commands.hosts.options import ChangeOptions, ListOptions, MoveOptions, PrepareOptions, WorkloadOptions
+from dpu_operator.commands.hosts.options import (
+    ChangeOptions,
+    ListOptions,
+    ManifestsOptions,
+    MoveOptions,
+    PrepareOptions,
+    PreviewOptions,
+    WorkloadOptions,
+)
 
 _EPILOG = """\
 Each verb acts as the tenant's administrator, and finds the tenant's OVNKubeConfig in the infra cluster. One that
@@ -33,7 +42,7 @@ examples:
 _LIST_EPILOG = """\
 examples:
   dpu-operator hosts list --tenant-context tenant-1 --selector rack=r7
-  dpu-operator hosts list --tenant-context tenant-1 --watch      follow a hand-over that runs elsewhere
+  dpu-operator hosts list --tenant-context tenant-1 --watch      follow the operator, or another command
 """
 _PREPARE_EPILOG = """\
 The command reads both clusters to find which tenant node is the host of which DPU, and the port and virtual functions
@@ -82,6 +91,24 @@ examples:
   dpu-operator hosts workload shop/deployment/web --tenant-context tenant-1
   dpu-operator hosts workload shop/deployment/web --tenant-context tenant-1 --undo --dry-run
 """
+_MANIFESTS_EPILOG = """\
+It reads no cluster, so the output can be kept in Git. It has two parts:
+
+  settings     what `hosts prepare` applies for all hosts: their pool and MachineConfig, SR-IOV settings and a network.
+               The pool's maxUnavailable, which also applies to upgrades, is that of spec.hosts
+  permissions  roles that let the operator's account prepare, admit, drain, reboot and verify hosts, and admission
+               policies that keep it from doing more. Applying them is the consent of the tenant's administrator
+
+examples:
+  dpu-operator hosts manifests -f config.yaml --release 4.23
+  dpu-operator hosts manifests -f config.yaml --only permissions      if `hosts prepare` maintains the settings
+"""
+_PREVIEW_EPILOG = """\
+It ignores spec.hosts.paused and earlier failures. `hosts hand-over --dry-run` runs the checks for a host.
+
+examples:
+  dpu-operator hosts preview -f changed.yaml --tenant-context tenant-1      before you merge a change
+"""
 SUMMARY = "prepare a tenant's hosts, and hand them over to their DPUs"
 
 
@@ -98,6 +125,8 @@ def add(commands: Commands) -> None:
         _add_move(_add_verb(verbs, verb, f"give hosts {network}", _MOVE_EPILOG.format(verb=verb, more=more)), verb)
     _add_remove(_add_verb(verbs, "remove", "delete what prepare created, once no host depends on it", _REMOVE_EPILOG))
     _add_workload(_add_verb(verbs, "workload", "let the pods of a workload run on hosts", _WORKLOAD_EPILOG))
+    _add_manifests(_add_verb(verbs, "manifests", "print what the tenant needs for spec.hosts", _MANIFESTS_EPILOG))
+    _add_preview(_add_verb(verbs, "preview", "show which hosts the operator would move", _PREVIEW_EPILOG))
 
 
 def _add_verb(verbs: Commands, name: str, summary: str, epilog: str) -> ArgumentParser:
@@ -107,7 +136,7 @@ def _add_verb(verbs: Commands, name: str, summary: str, epilog: str) -> Argument
 
 def _add_list(command: ArgumentParser) -> None:
     _add_selector(command, "only the hosts")
-    command.add_argument("-w", "--watch", action="store_true", help="keep running, and print each host that changes")
+    command.add_argument("-w", "--watch", action="store_true", help="keep running: a live table on a terminal")
     add_resource(command)
     add_output(command, "text", "json")
     bind(command, ListOptions, list_hosts)
@@ -149,6 +178,30 @@ def _add_workload(command: ArgumentParser) -> None:
     add_confirmation(command, "the patch")
     add_tenant_cluster(command)
     bind(command, WorkloadOptions, _patch_workload)
+
+
+def _add_manifests(command: ArgumentParser) -> None:
+    add_filename(command)
+    command.add_argument(
+        "--release", metavar="VERSION", type=non_empty,
+        help="the tenant's release. Required from 4.23 on, which needs two more policies",
+    )  # fmt: skip
+    command.add_argument("--only", choices=("settings", "permissions"), help="print only this part")
+    command.add_argument(
+        "--host-label", metavar="KEY=VALUE", type=label, default="network.operator.openshift.io/dpu-host=",
+        help="the tenant's label for hosts, if it has its own",
+    )  # fmt: skip
+    command.add_argument(
+        "--keep-firmware-plugin", action="store_true",
+        help="do not disable the SR-IOV operator's plugin mellanox, which other Mellanox cards may need",
+    )  # fmt: skip
+    bind(command, ManifestsOptions, _print_manifests)
+
+
+def _add_preview(command: ArgumentParser) -> None:
+    add_resource(command)
+    add_output(command, "text", "json")
+    bind(command, PreviewOptions, _preview)
 
 
 def add_confirmation(command: ArgumentParser, shown: str) -> None:
@@ -254,3 +307,15 @@ def _patch_workload(options: WorkloadOptions) -> int:
     from dpu_operator.commands.hosts import workload_patch  # noqa: PLC0415
 
     return workload_patch.main(options)
+
+
+def _print_manifests(options: ManifestsOptions) -> int:
+    from dpu_operator.commands.hosts import manifests  # noqa: PLC0415
+
+    return manifests.main(options)
+
+
+def _preview(options: PreviewOptions) -> int:
+    from dpu_operator.commands.hosts import preview  # noqa: PLC0415
+
+    return preview.main(options)

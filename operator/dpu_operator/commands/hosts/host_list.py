@@ -1,11 +1,14 @@
 """`dpu-operator hosts list`: shows where each host stands."""
 
 import asyncio
+import dataclasses
+import shutil
 from collections import Counter
 from collections.abc import Sequence
 
 from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
+from dpu_operator.commands.hosts import progress
 from dpu_operator.commands.hosts.options import ListOptions
 from dpu_operator.hosts import observer
 from dpu_operator.hosts.observer import Observer
@@ -13,8 +16,10 @@ from dpu_operator.hosts.plan import standing
 from dpu_operator.hosts.plan.standing import Stage, Standing
 from dpu_operator.kinds import Obj
 from dpu_operator.kube.access import Access
+from dpu_operator.model.fields import list_at, map_at
 from dpu_operator.model.prose import counted, natural
 from dpu_shared import console
+from dpu_shared.safe_text import printable
 
 PACE = 2.0
 """Seconds between two observations with --watch."""
@@ -29,6 +34,7 @@ def main(options: ListOptions) -> int:
 
 async def _follow(options: ListOptions, config: Obj, tenant: Access) -> None:
     before: list[Standing] | None = None
+    live, drawn = options.watch and progress.can_redraw(), 0
     async with observer.connect(config, tenant, infra_access(options)) as clusters:
         if options.watch:
             clusters.watch_settings()
@@ -36,6 +42,8 @@ async def _follow(options: ListOptions, config: Obj, tenant: Access) -> None:
             found = await _read(clusters, options.selector)
             if found != before and options.output == "json":
                 _show_json(found)
+            elif found != before and live:
+                drawn = _redraw(found, drawn)
             elif found != before:
                 _show_table(found, before)
             if not options.watch:
@@ -49,7 +57,10 @@ async def _read(clusters: Observer, selector: str | None) -> list[Standing]:
     names = {*seen.dpus, *seen.marked_hosts}
     if selector:
         names &= await clusters.matching(selector)
-    return [standing.evaluate(seen.host(name), seen.dpus.get(name), seen.plan) for name in sorted(names, key=natural)]
+    found = [standing.evaluate(seen.host(name), seen.dpus.get(name), seen.plan) for name in sorted(names, key=natural)]
+    status = map_at(seen.infra.config if seen.infra else None, "status", "hosts")
+    says = {each["name"]: each.get("message") for key in ("pending", "failures") for each in list_at(status, key)}
+    return [dataclasses.replace(each, message=says.get(each.host) or each.message) for each in found]
 
 
 def _show_json(found: Sequence[Standing]) -> None:
@@ -59,13 +70,32 @@ def _show_json(found: Sequence[Standing]) -> None:
 
 def _show_table(found: Sequence[Standing], before: Sequence[Standing] | None) -> None:
     """Print the hosts that have changed, and the totals on standard error."""
+    header, *rows = _lines(found)
+    changed = [row for each, row in zip(found, rows, strict=True) if each not in (before or ())]
+    console.show(*([header] if before is None else []), *changed)
+    console.warn(_totals(found))
+
+
+def _redraw(found: Sequence[Standing], drawn: int) -> int:
+    """Replace the last table with one that fits the terminal, moving hosts first. Return its number of lines."""
+    columns, height = shutil.get_terminal_size()
+    shown = sorted(found, key=lambda each: (each.stage is not Stage.IN_PROGRESS, not each.message))
+    lines = [*_lines(shown[: max(height - 3, 1)]), _totals(found)]
+    console.erase(drawn)
+    console.show(*(printable(line)[: columns - 1] for line in lines))
+    return len(lines)
+
+
+def _lines(found: Sequence[Standing]) -> list[str]:
     rows = [_TITLES, *map(_cells, found)]
     widths = [*(max(len(row[column]) for row in rows) for column in range(3)), 0]
-    known = set() if before is None else {_TITLES, *map(_cells, before)}
-    console.show(*("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows if row not in known))
+    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+
+
+def _totals(found: Sequence[Standing]) -> str:
     counts = Counter(each.stage for each in found)
     totals = ", ".join(f"{counts[stage]} {stage}" for stage in Stage if counts[stage])
-    console.warn(f"{counted(len(found), 'host')}: {totals}." if found else "No hosts were found.")
+    return f"{counted(len(found), 'host')}: {totals}." if found else "No hosts were found."
 
 
 def _cells(host: Standing) -> tuple[str, str, str, str]:

@@ -49,7 +49,7 @@ def main(options: PrepareOptions) -> int:
             return 3
         if options.print_as:
             console.show(*_comments(infra, tenant, found, reboots))
-            console.show_document("".join(as_yaml(_protected(obj)) for obj in found.objects))
+            console.show_document("".join(as_yaml(protected(obj)) for obj in found.objects))
         elif changed and options.dry_run:
             _show(tenant, changed, reboots)
         elif changed:
@@ -79,7 +79,7 @@ async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[Inf
     return found, side
 
 
-def _protected(obj: Obj) -> Obj:
+def protected(obj: Obj) -> Obj:
     """Return an object as it is printed. An obstacle can make any of them drop out of a later output."""
     annotations = map_at(obj, "metadata", "annotations") | _NEVER_PRUNE
     return {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
@@ -97,7 +97,7 @@ def _comments(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: st
 def _as_json(found: HostsPlan, obstacles: Sequence[Obstacle]) -> Obj:
     ports = dict(found.ports)
     return {
-        "objects": list(map(_protected, found.objects)),
+        "objects": list(map(protected, found.objects)),
         "hosts": [
             {
                 "name": host.name,

@@ -2,9 +2,7 @@
 
 import asyncio
 import contextlib
-import os
 import signal
-import sys
 from collections.abc import Callable, Sequence
 from functools import partial
 
@@ -16,11 +14,9 @@ from dpu_operator.commands.hosts.options import MoveOptions
 from dpu_operator.commands.hosts.output import Output
 from dpu_operator.hosts import observer
 from dpu_operator.hosts.observer import Observer
-from dpu_operator.hosts.plan.checks.placement import Placement
 from dpu_operator.hosts.plan.workloads import list_names
 from dpu_operator.hosts.rollout import Rollout
-from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
-from dpu_operator.kube.concurrency import map_concurrently
+from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition, check_all
 from dpu_operator.model.prose import natural
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -72,16 +68,7 @@ async def _check(connect: _Connect, options: MoveOptions, *, verify: bool | None
     async with connect() as clusters:
         names = list(dict.fromkeys(options.hosts))
         names = names or await _select(clusters, options.selector)
-        seen = await clusters.observe(names)
-        transitions = [Transition(name, seen, verify=verify) for name in names]
-        moving = [each.name for each in transitions if each.changes_host]
-        placement = Placement(seen, moving, await clusters.inventory.read(partial=True), options.allow_stranded)
-        await map_concurrently(lambda each: each.check(clusters, seen, placement), transitions)
-    for each in transitions:
-        if not (each.failure or each.phases or each.host.evicted):
-            each.finish(seen)
-    # A host that has moved but is not finished goes first: whatever is wrong with it may happen to the others too.
-    return sorted(transitions, key=lambda each: each.changes_host)
+        return await check_all(clusters, names, verify=verify, accepted=options.allow_stranded)
 
 
 async def _select(clusters: Observer, selector: str | None) -> list[str]:
@@ -101,7 +88,7 @@ async def _select(clusters: Observer, selector: str | None) -> list[str]:
 
 def _run(connect: _Connect, rollout: Rollout, output: Output) -> Failure | None:
     """Run the rollout, and return why it stopped early."""
-    live = output.several and not output.json and sys.stdout.isatty() and os.environ.get("TERM") != "dumb"
+    live = output.several and not output.json and progress.can_redraw()
     display = progress.LiveTable(rollout) if live else progress.PlainLines(rollout, output.show, several=output.several)
 
     async def run() -> None:

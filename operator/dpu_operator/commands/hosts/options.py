@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from dpu_operator.commands.common.options import STDIN_IS_TAKEN, ResourceOptions, TenantOptions
+from dpu_operator.commands.common.options import STDIN_IS_TAKEN, Options, ResourceOptions, TenantOptions
 from dpu_operator.model.objects import Ref
 
 
@@ -77,3 +77,21 @@ class WorkloadOptions(TenantOptions):
     undo: bool
     dry_run: bool
     yes: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class ManifestsOptions(Options):
+    """The options of `hosts manifests`."""
+
+    filename: str
+    release: str | None
+    only: str | None
+    host_label: tuple[str, str]
+    keep_firmware_plugin: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class PreviewOptions(ResourceOptions):
+    """The options of `hosts preview`."""
+
+    output: str

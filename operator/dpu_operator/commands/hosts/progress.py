@@ -1,6 +1,8 @@
 """Shows the progress of a rollout: as plain lines for one host or a script, and as a live table on a terminal."""
 
+import os
 import shutil
+import sys
 import textwrap
 from collections.abc import Callable, Iterator, Sequence
 
@@ -11,6 +13,10 @@ from dpu_shared.safe_text import printable
 
 _BAR_WIDTH = 20
 _FINISHED = (Status.DONE, Status.FAILED)
+
+
+def can_redraw() -> bool:
+    return sys.stdout.isatty() and os.environ.get("TERM") != "dumb"
 
 
 class PlainLines:

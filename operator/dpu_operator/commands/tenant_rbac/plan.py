@@ -10,6 +10,7 @@ import enum
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from dpu_operator.hosts.plan.admission import impersonation_rules
 from dpu_operator.kinds import (
     EVENT,
     LEASE,
@@ -32,7 +33,6 @@ from dpu_operator.model.objects import (
     MANAGED_BY_LABEL,
     OPERATOR_ACCOUNT,
 )
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
 
 MAINTENANCE = "dpu-operator-maintenance"
 """The name of the roles that allow the operator to drain hosts."""
@@ -136,14 +136,7 @@ def _pods(purpose: Purpose) -> list[Obj]:
         # Name each binding after its role, because roleRef is immutable.
         name = f"dpu-{role}"
         return [_binding(name, namespace, role, account=DPUS_ACCOUNT) for namespace in (purpose.tenant_namespace, None)]
-    users = [node_user(node) for node in sorted(set(purpose.nodes))]
-    # A rule with empty resourceNames would allow impersonating anyone, so omit it if there are no nodes.
-    rules = [_impersonation("users", users), _impersonation("groups", GROUPS)] if users else []
-    return _granted(DPUS_ACCOUNT, None, rules)
-
-
-def _impersonation(resource: str, names: Sequence[str]) -> Obj:
-    return {"apiGroups": [""], "resources": [resource], "resourceNames": list(names), "verbs": ["impersonate"]}
+    return _granted(DPUS_ACCOUNT, None, impersonation_rules(purpose.nodes))
 
 
 def _named(keys: Iterable[TenantKey]) -> list[Obj]:

@@ -1,6 +1,6 @@
 """Assembles the objects that a tenant needs for its hosts, in the order in which they are applied."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from dpu_operator.hosts.model import HostSide, Obstacle
@@ -10,9 +10,10 @@ from dpu_operator.hosts.plan.mapped import Host, find_hosts
 from dpu_operator.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.ownership import without_claim
 from dpu_operator.hosts.plan.state import hosts_using_dpus, network_label
-from dpu_operator.kinds import Obj
+from dpu_operator.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.nodes.host_label import ordinary_workers
 from dpu_operator.plan.nodes.mac_addresses import first_names
 from dpu_operator.plan.tenant.topology import detect
@@ -30,6 +31,15 @@ class HostsPlan:
     obstacles: tuple[Obstacle, ...] = ()
     notes: tuple[str, ...] = ()
     """Informational messages that do not block any host."""
+
+    def objects_for(self, hosts: Collection[str]) -> Iterator[Obj]:
+        """Yield the objects without those that only other hosts need."""
+        groups = {policies.group(port) for name, port in self.ports if name in hosts}
+        for each in self.objects:
+            if each["kind"] == NODE.kind and name_of(each) not in hosts:
+                continue
+            if each["kind"] != SRIOV_POLICY.kind or each["spec"]["nodeSelector"][HOST_LABEL] in groups:
+                yield each
 
 
 def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False, networks: int | None = None) -> HostsPlan:

@@ -20,12 +20,11 @@ from dpu_operator.hosts.plan.names import (
 )
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.ownership import is_ours
-from dpu_operator.hosts.plan.state import EVICTED
 from dpu_operator.hosts.plan.workloads import list_names
 from dpu_operator.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import HOST_LABEL, RESOURCE_ANNOTATION, Ref
-from dpu_operator.plan.nodes.host_label import PROGRESS
+from dpu_operator.plan.nodes.host_label import EVICTED, MOVED_BY, PROGRESS
 
 KEPT = (
     f"The settings in {SRIOV_CONFIG_REF}, {OFFLOAD_REF} and {NETWORK_REF} stay, because other nodes may depend on them."
@@ -67,7 +66,8 @@ def removals(seen: Observation) -> list[Removal]:
         MACHINE_CONFIG_REF,
     )
     ours = [ref for ref in refs if ref in live and is_ours(live[ref])]
-    unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": dict.fromkeys((PROGRESS, UNVERIFIED, EVICTED))}}
+    annotations = dict.fromkeys((PROGRESS, UNVERIFIED, EVICTED, MOVED_BY))
+    unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": annotations}}
     found = [Removal(ref, uid=text_at(live[ref], "metadata", "uid")) for ref in ours]
     if text_at(live.get(DEFAULT_NETWORK_REF), "metadata", "annotations", RESOURCE_ANNOTATION) == PREFIX + PODS:
         patch = {"metadata": {"annotations": {RESOURCE_ANNOTATION: None}}}

@@ -14,6 +14,7 @@ from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.pods import controller_of
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
 from dpu_operator.plan.nodes.host_label import (
+    EVICTED,
     POOL_LABEL,
     PROGRESS,
     as_label,
@@ -28,8 +29,6 @@ OWN_CHASSIS_ID = "dpu.openshift.io/own-chassis-id"
 """Node annotation: the chassis ID of the host's own Open vSwitch, recorded at the start of a hand-over."""
 REMOVED_CHASSIS_ID = "dpu.openshift.io/removed-chassis-id"
 """Node annotation during a take-back: the chassis ID that the take-back removed from the Node."""
-EVICTED = "dpu.openshift.io/evicted"
-"""Node annotation: the controllers of the pods that a transition evicts, until their replacements have started."""
 
 TAINT = {"key": HOST_LABEL, "effect": "NoSchedule"}
 """Keeps off pods without a virtual function, which would get no network on a host."""

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from dpu_operator.hosts.plan import virtual_functions
 from dpu_operator.hosts.plan.names import PODS, PREFIX
-from dpu_operator.hosts.plan.state import EVICTED, HostState, daemon_set_of
+from dpu_operator.hosts.plan.state import HostState, daemon_set_of
 from dpu_operator.hosts.plan.steps import Action, Step, Wait, pod_name
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, text_at
@@ -17,6 +17,7 @@ from dpu_operator.plan.maintenance.pods import (
     pods_to_evict,
     tolerates,
 )
+from dpu_operator.plan.nodes.host_label import EVICTED
 from dpu_operator.plan.tenant.topology import detect
 
 _MAX_LISTED = 10

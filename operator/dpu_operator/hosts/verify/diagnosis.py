@@ -132,7 +132,7 @@ def _cause(check: Check, result: Obj, layout: Layout, traffic: Traffic) -> str:
         return "After a take-back, the DPU's bridge may still have ovnkube's flows. See its ovnkube-node pod's log."
     return (
         f"The DPU's ovnkube has probably started before the Node had its gateway configuration. {restart} If the "
-        "host's address is not on the DPU's port, NodePorts need `dpu-operator hosts --ip-forwarding` instead."
+        "host's address is not on the DPU's port, NodePorts need `dpu-operator hosts prepare --ip-forwarding`."
     )
 
 

@@ -152,9 +152,10 @@ def _metadata(layout: Layout, name: str, labels: Mapping[str, str] | None = None
     return {"name": name, "labels": {**_COMMON_LABELS, **(labels or {}), **layout.labels, LABEL: name}}
 
 
-def namespace(layout: Layout, name: str) -> Obj:
-    metadata = _metadata(layout, name, {"pod-security.kubernetes.io/enforce": "restricted"})
-    metadata["labels"][LABEL] = ""
+def namespace(labels: Mapping[str, str], name: str) -> Obj:
+    """Return the temporary namespace, with the administrator's `labels`."""
+    restricted = {"pod-security.kubernetes.io/enforce": "restricted"}
+    metadata: Obj = {"name": name, "labels": {**_COMMON_LABELS, **restricted, **labels, LABEL: ""}}
     # An empty selector overrides the cluster's default node selector, which might exclude the host.
     metadata["annotations"] = {"openshift.io/node-selector": "", "scheduler.alpha.kubernetes.io/node-selector": ""}
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}

@@ -29,7 +29,7 @@ async def temporary_namespace(tenant: Cluster, layout: Layout) -> AsyncIterator[
     # The name is chosen here, so that the namespace can be deleted even if the response to its creation is lost.
     name = plan.NAMESPACE_PREFIX + secrets.token_hex(4)
     try:
-        await create(tenant, NAMESPACE, None, plan.namespace(layout, name))
+        await create(tenant, NAMESPACE, None, plan.namespace(layout.labels, name))
         yield name
     finally:
         await _delete(tenant, name)

@@ -21,7 +21,8 @@ PERMISSIONS = "create namespaces, Services and pods"
 class Verifier:
     """Verifies hosts, given a connection to each cluster and what was read from it."""
 
-    infra_client: Cluster
+    infra_client: Cluster | None
+    """None skips the offload check, which runs a command on the DPU."""
     tenant_client: Cluster
     infra: InfraCluster
     tenant: TenantCluster
@@ -40,15 +41,15 @@ class Verifier:
             async with traffic.temporary_namespace(self.tenant_client, layout) as space:
                 found = await traffic.send(self.tenant_client, space, layout, timeout=self.timeout)
                 lines = list(diagnosis.traffic_lines(layout, found))
-                if found.problem or host not in layout.served:
+                if found.problem or host not in layout.served or self.infra_client is None:
                     return lines
-                return [*lines, await self._offload(host, Ref(POD, space, plan.HOST_SERVER))]
+                return [*lines, await self._offload(self.infra_client, host, Ref(POD, space, plan.HOST_SERVER))]
 
-    async def _offload(self, host: str, server: Ref) -> Line:
+    async def _offload(self, infra: Cluster, host: str, server: Ref) -> Line:
         enabled = HostConfig.from_spec(self.infra.spec["hostConfig"]).hardware_offload is Offload.ENABLED
         dpu = next((name_of(each.dpu) for each in find_hosts(self.infra, self.tenant)[0] if each.name == host), "")
         flows = Flows(problem=f"No DPU of this OVNKubeConfig is mapped to {host}.")
         if enabled and dpu:
             pod = await self.tenant_client.get(server)
-            flows = await offload.count(self.infra_client, self.infra.namespace, dpu, pod)
+            flows = await offload.count(infra, self.infra.namespace, dpu, pod)
         return diagnosis.offload_line(flows, enabled=enabled)

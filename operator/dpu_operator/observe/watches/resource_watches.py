@@ -66,7 +66,9 @@ class Shared(Protocol):
     claims: HostClaims
     clock: Callable[[], dt.datetime]
 
-    def tenant_client(self, access: Access, on_over_budget: Callable[[str], None] = ...) -> Cluster:
+    def tenant_client(
+        self, access: Access, on_over_budget: Callable[[str], None] = ..., *, manager: str = ...
+    ) -> Cluster:
         """Return a new client for a tenant's API server, with its own budget for reads and memory."""
 
 

@@ -49,6 +49,17 @@ def summary(
     return _available(conditions, serving), progressing, degraded
 
 
+def with_condition(conditions: Sequence[Condition], added: Condition) -> tuple[Condition, ...]:
+    """Insert a condition that has no grace period before the summary, and update the summary for it."""
+    overall = {each.type: each for each in conditions if each.type in TYPES}
+    course, message = added.reason.course if is_failing(added) else None, f"{added.type}: {added.message}"
+    if course is Course.TRANSIENT:
+        overall["Progressing"] = Condition("Progressing", Truth.TRUE, added.reason, message)
+    elif course is Course.PERSISTENT and overall["Degraded"].reason in (Reason.AS_EXPECTED, *WARNINGS):
+        overall["Degraded"] = Condition("Degraded", Truth.TRUE, added.reason, message)
+    return (*(each for each in conditions if each.type not in TYPES), added, *overall.values())
+
+
 def good_status(condition_type: str) -> Truth:
     """Return the status that a condition of this type has when nothing is wrong."""
     negative = condition_type in ("TenantClusterApiServerUnreachable", "Progressing", "Degraded")

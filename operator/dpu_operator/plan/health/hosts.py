@@ -15,6 +15,7 @@ from dpu_operator.plan.cluster_identity import recorded_id, tenant_id
 from dpu_operator.plan.delivery.pool_state import machine_state, quotable
 from dpu_operator.plan.nodes.host_label import (
     FAILED_CHECKS,
+    MOVED_BY,
     POOL_LABEL,
     PROGRESS,
     Progress,
@@ -117,6 +118,8 @@ class Hosts:
         host, is_down = name_of(node), serving.is_not_ready(node)
         message = f"Node {host} is half way through its {direction}{', and has no network' if is_down else ''}."
         remedy = f"Unless it is still running, run {hosts_command(direction, host)} again."
+        if mover := text_at(node, "metadata", "annotations", MOVED_BY):
+            remedy = f"HostsRolledOut of OVNKubeConfig {quotable(mover)} shows what the operator waits for."
         fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HAND_OVER_INCOMPLETE, remedy)
         if is_down:
             return transient(fact, ready_deadline(node, HAND_OVER_TIMEOUT), self._now)

@@ -21,6 +21,10 @@ PROGRESS = "dpu.openshift.io/host-state"
 """Node annotation with a `Progress` value: the direction of the last `hosts` command, and whether it finished."""
 FAILED_CHECKS = "dpu.openshift.io/verification-failed"
 """Node annotation during a hand-over: the checks that failed in the host's last verification."""
+MOVED_BY = "dpu.openshift.io/moved-by"
+"""Node annotation: the OVNKubeConfig for which the operator began the last transition. A command removes it."""
+EVICTED = "dpu.openshift.io/evicted"
+"""Node annotation: the controllers of the pods that a transition evicts, until their replacements have started."""
 _HOSTS_COMMAND_SINCE = (4, 20)
 """The first release that `dpu-operator hosts` supports."""
 _RENDERED_FOR_HOSTS = re.compile(r"rendered-dpu-host(-[0-9a-f]+)?")

@@ -11,9 +11,9 @@ from dpu_operator.hosts.plan.checks.placement import Placement
 from dpu_operator.hosts.plan.checks.result import Check, Finding, Result, check, failed, pending, warning
 from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
+from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
-from dpu_operator.kinds import MACHINE_CONFIG, MUTATING_POLICY, NODE, SRIOV_NODE_STATE
-from dpu_operator.model.fields import name_of
+from dpu_operator.kinds import MACHINE_CONFIG, MUTATING_POLICY, SRIOV_NODE_STATE
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import is_in_transition
@@ -30,6 +30,9 @@ def before_hand_over(
     basics = check("tenant", tenant, "The tenant supports hosts with DPUs.")
     if basics[0].result is Result.OK:
         basics += check("preparation", preparation(host, dpu, plan), f"The tenant is prepared for {name}.")
+    if dpu and name in HostsSettings.from_spec(dpu.infra.spec).take_back:
+        listed = f"spec.hosts.takeBack of {dpu.infra.owner} lists {name}, so the operator would take it back."
+        basics += check("selection", [failed(f"{listed} Remove it there first.")], "")
     if dpu is None or port is None:
         return basics
     found = [
@@ -93,7 +96,7 @@ def preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Ite
         others = workloads.list_names([each.name for each in plan.hosts]) or "none"
         yield failed(f"No DPU is mapped to {host.name}. Hosts that can be handed over: {others}.")
     else:
-        wanted = (each for each in plan.objects if each["kind"] != NODE.kind or name_of(each) == host.name)
+        wanted = plan.objects_for([host.name])
         # Each transition updates the list of hosts itself, a moment after it has changed its host's label.
         needed = [each for each in changes(wanted, host.side.live) if each.ref != HOSTS_REF]
         if is_in_transition(host.node) and host.has_left_own_network:

@@ -7,8 +7,10 @@ import pytest
 import yaml
 
 from dpu_operator import plan as planning
+from dpu_operator.commands.files import hosts_field
 from dpu_operator.commands.files.resource_file import FIELDS, LIMIT, MAX_REPOSITORIES, REPOSITORY, load_config
 from dpu_operator.commands.render import folder
+from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_shared.host_config import HostConfig
 from tests.unit.operator.commands.render.test_folder import CONFIG, CRD, MINIMAL, file, refusal
 from tests.unit.operator.worlds import EXAMPLES, NOW, TREE, World
@@ -213,3 +215,9 @@ def test_invalid_allowed_repositories_are_rejected(tmp_path, value):
 def test_allowed_repositories_are_read(tmp_path):
     path = file(tmp_path, MINIMAL + "  allowedImageRepositories: [quay.io/a/b, 'mirror:5000']\n")
     assert load_config(path)["spec"]["allowedImageRepositories"] == ["quay.io/a/b", "mirror:5000"]
+
+
+def test_hosts_fields_and_defaults_match_the_crd():
+    fields = crd_spec()["properties"]["hosts"]
+    assert list(hosts_field.RULES) == list(fields["properties"])
+    assert HostsSettings.from_spec({"hosts": schema_defaults(fields)}) == HostsSettings()

@@ -138,7 +138,7 @@ def test_missing_pod_is_not_excused_by_another_dpus_hand_over():
 
 
 def test_time_alone_makes_a_silent_agent_unhealthy():
-    """The operator plans when its last plan tells it to, partially if it can, and no object changes."""
+    """The operator plans at the time in its last plan, partially if it can, and no object changes."""
     clusters = SimulatedClusters(12)
     began, plan, statuses = clusters.infra.now, clusters.full_plan(), []
     while not plan.counts.unwell:

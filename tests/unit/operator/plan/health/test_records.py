@@ -272,9 +272,9 @@ def test_waiting_host_keeps_others_grace_period(minutes, reason):
 @pytest.mark.parametrize(
     ("mark", "option"),
     [
-        (note(PROGRESS, "HandingOver"), "--hand-over"),
-        (note(PROGRESS, "TakingBack"), "--take-back"),
-        (at("metadata labels", {POOL_LABEL: ""}), "--hand-over"),
+        (note(PROGRESS, "HandingOver"), "hand-over"),
+        (note(PROGRESS, "TakingBack"), "take-back"),
+        (at("metadata labels", {POOL_LABEL: ""}), "hand-over"),
     ],
 )
 def test_interrupted_transition_names_the_command(mark, option, minutes, reason):
@@ -284,8 +284,8 @@ def test_interrupted_transition_names_the_command(mark, option, minutes, reason)
     tenant = observed(seen)
     lines = "\n".join(text(tenant, tenant.records[0]))
     label = "First cause" if reason else "In progress"
-    assert f"{label}: Node {HOST} is half way through its {option[2:]}, and has no network." in lines
-    assert f"{option} {HOST}` again" in lines
+    assert f"{label}: Node {HOST} is half way through its {option}, and has no network." in lines
+    assert f"{option} --tenant-kubeconfig ADMIN {HOST}` again" in lines
     assert degraded(seen) == reason
 
 

@@ -89,6 +89,6 @@ def test_host_with_its_own_ovs_gets_hand_over_advice():
     log_text = f"{symptoms.DPU_HOST_ADDR} annotation not found"
     by_hand, by_command = tenant_node(), tenant_node()
     by_command["metadata"]["labels"] = {"node-role.kubernetes.io/dpu-host": ""}
-    assert "own Open vSwitch is still on: `dpu-operator hosts -f FILE" in remedy(log_text, tenant_node=by_hand)
+    assert "own Open vSwitch is still on: `dpu-operator hosts hand-over" in remedy(log_text, tenant_node=by_hand)
     assert "hand-over --tenant-kubeconfig ADMIN dpu-host-1`" in remedy(log_text, tenant_node=by_hand)
     assert "Open vSwitch" not in remedy(log_text, tenant_node=by_command)

@@ -137,7 +137,7 @@ class Tenant:
         return [each for each in self.objects.get(kind, []) if name in (None, each["metadata"].get("name"))], ""
 
     async def get(self, ref):
-        return plan.namespace(LAYOUT, ref.name)
+        return plan.namespace({}, ref.name)
 
     async def delete(self, ref):
         self.deleted.append(ref.name)

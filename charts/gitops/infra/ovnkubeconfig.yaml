@@ -1,0 +1,21 @@
+# For the infra cluster. `dpu-operator add-tenant` has created the namespace and both Secrets. They stay out of Git,
+# because the operator renews their tokens.
+apiVersion: dpu.openshift.io/v1
+kind: OVNKubeConfig
+metadata:
+  name: cluster
+  namespace: tenant-1
+  annotations:
+    # Deleting the resource reboots its DPUs, and leaves their hosts without a network.
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  kubeConfigFile: tenant-kubeconfig
+  nodeKubeConfigFile: tenant-kubeconfig-dpus
+  poolName: dpu
+  hosts:
+    # To add a host, add its name.
+    names:
+    - dpu-host-0
+    - dpu-host-1
+    maxUnavailable: 2

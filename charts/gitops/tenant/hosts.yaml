@@ -1,0 +1,830 @@
+# What spec.hosts of tenant-1/cluster needs in the tenant.
+# Apply it with kubectl's option --server-side. After a conflict, use `dpu-operator hosts prepare` instead.
+---
+apiVersion: machineconfiguration.openshift.io/v1
+kind: MachineConfigPool
+metadata:
+  name: dpu-host
+  labels:
+    app.kubernetes.io/part-of: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  machineConfigSelector:
+    matchExpressions:
+    - key: machineconfiguration.openshift.io/role
+      operator: In
+      values:
+      - worker
+      - dpu-host
+  nodeSelector:
+    matchLabels:
+      node-role.kubernetes.io/dpu-host: ""
+  maxUnavailable: 2
+---
+apiVersion: machineconfiguration.openshift.io/v1
+kind: MachineConfig
+metadata:
+  name: "99-dpu-host-no-open-vswitch"
+  labels:
+    app.kubernetes.io/part-of: dpu-network-operator
+    machineconfiguration.openshift.io/role: dpu-host
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  config:
+    ignition:
+      version: "3.2.0"
+    storage:
+      files:
+      - path: /etc/NetworkManager/conf.d/90-dpu-network-operator.conf
+        mode: 420
+        overwrite: true
+        contents:
+          source: "data:;base64,IyBvdm5rdWJlIGNvbmZpZ3VyZXMgdGhlc2UuIE5ldHdvcmtNYW5hZ2VyIHdvdWxkIGFzayBhIERIQ1Agc2VydmVyIGZvciB0aGVpciBhZGRyZXNzZXMuCltkZXZpY2Utb3ZuLWs4c10KbWF0Y2gtZGV2aWNlPWludGVyZmFjZS1uYW1lOm92bi1rOHMtKgptYW5hZ2VkPTAK"
+    systemd:
+      units:
+      - name: mtu-migration.service
+        dropins:
+        - name: "90-dpu-network-operator.conf"
+          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+      - name: nmstate-configuration.service
+        dropins:
+        - name: "90-dpu-network-operator.conf"
+          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+      - name: openvswitch-ipsec.service
+        dropins:
+        - name: "90-dpu-network-operator.conf"
+          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+      - name: openvswitch.service
+        enabled: false
+        mask: false
+        dropins:
+        - name: "90-dpu-network-operator.conf"
+          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+      - name: ovs-configuration.service
+        enabled: false
+        dropins:
+        - name: "90-dpu-network-operator.conf"
+          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+      - name: ovs-vswitchd.service
+        dropins:
+        - name: "90-dpu-network-operator.conf"
+          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+      - name: ovsdb-server.service
+        enabled: false
+        dropins:
+        - name: "90-dpu-network-operator.conf"
+          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+      - name: wait-for-br-ex-up.service
+        enabled: false
+        dropins:
+        - name: "90-dpu-network-operator.conf"
+          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+      - name: wait-for-ipsec-connect.service
+        dropins:
+        - name: "90-dpu-network-operator.conf"
+          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+---
+apiVersion: sriovnetwork.openshift.io/v1
+kind: SriovOperatorConfig
+metadata:
+  name: default
+  namespace: openshift-sriov-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  disablePlugins:
+  - mellanox
+  featureGates:
+    blockDevicePluginUntilConfigured: false
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: hardware-offload-config
+  namespace: openshift-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
+data:
+  mgmt-port-resource-name: openshift.io/mgmtvf
+---
+apiVersion: k8s.cni.cncf.io/v1
+kind: NetworkAttachmentDefinition
+metadata:
+  name: dpu
+  namespace: default
+  labels:
+    app.kubernetes.io/part-of: dpu-network-operator
+  annotations:
+    k8s.v1.cni.cncf.io/resourceName: openshift.io/podvf
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  config: "{\"cniVersion\": \"0.3.1\", \"name\": \"ovn-kubernetes\", \"type\": \"ovn-k8s-cni-overlay\", \"ipam\": {}, \"dns\": {}}"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dpu-operator-hosts-nodes
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - "*"
+      operations:
+      - UPDATE
+      resources:
+      - nodes
+      scope: "*"
+  matchConditions:
+  - name: is-the-operator
+    expression: "request.userInfo.username == 'system:serviceaccount:dpu-network-operator:dpu-operator'"
+  validations:
+  - expression: "!oldObject.metadata.?labels.orValue({}).exists(k, k in [\"node-role.kubernetes.io/control-plane\", \"node-role.kubernetes.io/master\"])"
+    message: The DPU operator may not change control plane nodes.
+  - expression: "object.metadata.?labels.orValue({}).all(k, k in [\"dpu.openshift.io/host\", \"node-role.kubernetes.io/dpu-host\", \"network.operator.openshift.io/dpu-host\", \"k8s.ovn.org/dpu-host\", \"remediation.medik8s.io/exclude-from-remediation\"] || oldObject.metadata.?labels[?k] == object.metadata.?labels[?k]) && oldObject.metadata.?labels.orValue({}).all(k, k in [\"dpu.openshift.io/host\", \"node-role.kubernetes.io/dpu-host\", \"network.operator.openshift.io/dpu-host\", \"k8s.ovn.org/dpu-host\", \"remediation.medik8s.io/exclude-from-remediation\"] || false || k in object.metadata.?labels.orValue({}))"
+    message: The DPU operator may change only the labels of hosts.
+  - expression: "object.metadata.?annotations.orValue({}).all(k, k.startsWith('dpu.openshift.io/') || k in [\"machineconfiguration.openshift.io/desiredConfig\", \"k8s.ovn.org/primary-dpu-host-addr\"] || oldObject.metadata.?annotations[?k] == object.metadata.?annotations[?k]) && oldObject.metadata.?annotations.orValue({}).all(k, k.startsWith('dpu.openshift.io/') || k in [\"machineconfiguration.openshift.io/desiredConfig\", \"k8s.ovn.org/primary-dpu-host-addr\"] || k in [\"machineconfiguration.openshift.io/desiredImage\", \"k8s.ovn.org/node-mgmt-port\", \"k8s.ovn.org/node-chassis-id\", \"k8s.ovn.org/l3-gateway-config\"] || k in object.metadata.?annotations.orValue({}))"
+    message: The DPU operator may change only the annotations of hosts.
+  - expression: "object.metadata.?annotations[?'machineconfiguration.openshift.io/desiredConfig'].orValue('') == oldObject.metadata.?annotations[?'machineconfiguration.openshift.io/desiredConfig'].orValue('') || object.metadata.?annotations[?'machineconfiguration.openshift.io/desiredConfig'].orValue('').matches('^rendered-(worker|dpu-host)-[0-9a-f]+$')"
+    message: The DPU operator may assign only a configuration of the pools worker and dpu-host.
+  - expression: "object.spec.?taints.orValue([]).filter(t, !(t.key == 'dpu.openshift.io/host' && t.effect == 'NoSchedule')) == oldObject.spec.?taints.orValue([]).filter(t, !(t.key == 'dpu.openshift.io/host' && t.effect == 'NoSchedule'))"
+    message: The DPU operator may change only the taint of hosts.
+  - expression: "object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences && object.metadata.?finalizers == oldObject.metadata.?finalizers && object.spec.?providerID == oldObject.spec.?providerID && object.spec.?podCIDRs == oldObject.spec.?podCIDRs"
+    message: "The DPU operator may not change a node's owners, provider or networks."
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dpu-operator-hosts-nodes
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  policyName: dpu-operator-hosts-nodes
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dpu-operator-hosts-cards
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - sriovnetwork.openshift.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - sriovnetworknodepolicies
+      scope: "*"
+  matchConditions:
+  - name: is-the-operator
+    expression: "request.userInfo.username == 'system:serviceaccount:dpu-network-operator:dpu-operator'"
+  validations:
+  - expression: "object.metadata.name.matches('^dpu-(management|pods)-') && object.spec.nodeSelector.exists(k, k == 'dpu.openshift.io/host')"
+    message: The DPU operator may write only the policies of hosts.
+  - expression: "object.spec.all(k, k in [\"nodeSelector\", \"nicSelector\", \"numVfs\", \"resourceName\", \"deviceType\", \"priority\", \"isRdma\"]) && object.spec.deviceType == 'netdevice'"
+    message: The DPU operator may only divide the virtual functions of hosts.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dpu-operator-hosts-cards
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  policyName: dpu-operator-hosts-cards
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dpu-operator-hosts-admission
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - rbac.authorization.k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - UPDATE
+      resources:
+      - clusterroles
+      scope: "*"
+  matchConditions:
+  - name: is-the-operator
+    expression: "request.userInfo.username == 'system:serviceaccount:dpu-network-operator:dpu-operator'"
+  validations:
+  - expression: "!has(object.aggregationRule) && object.metadata.?labels == oldObject.metadata.?labels && object.rules.all(r, r.verbs == ['impersonate'] && r.apiGroups == [''] && has(r.resourceNames) && size(r.resourceNames) > 0 && ((r.resources == ['users'] && r.resourceNames.all(n, n.startsWith('system:node:'))) || (r.resources == ['groups'] && r.resourceNames == [\"system:nodes\", \"system:authenticated\"])))"
+    message: The DPU operator may only let the DPUs act as kubelets.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dpu-operator-hosts-admission
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  policyName: dpu-operator-hosts-admission
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dpu-operator-hosts-control-plane
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - rbac.authorization.k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - UPDATE
+      resources:
+      - clusterroles
+      scope: "*"
+  matchConditions:
+  - name: is-the-operator
+    expression: "request.userInfo.username == 'system:serviceaccount:dpu-network-operator:dpu-operator'"
+  validations:
+  - expression: "!object.rules.exists(r, ('system:node:' + params.metadata.name) in r.?resourceNames.orValue([]))"
+    message: The DPU operator may not admit a control plane node.
+  paramKind:
+    apiVersion: v1
+    kind: Node
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dpu-operator-hosts-control-plane
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  policyName: dpu-operator-hosts-control-plane
+  validationActions:
+  - Deny
+  paramRef:
+    selector:
+      matchExpressions:
+      - key: node-role.kubernetes.io/control-plane
+        operator: Exists
+    parameterNotFoundAction: Allow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dpu-operator-hosts-master
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  policyName: dpu-operator-hosts-control-plane
+  validationActions:
+  - Deny
+  paramRef:
+    selector:
+      matchExpressions:
+      - key: node-role.kubernetes.io/master
+        operator: Exists
+    parameterNotFoundAction: Allow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dpu-operator-hosts-namespaces
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - DELETE
+      resources:
+      - namespaces
+      scope: "*"
+  matchConditions:
+  - name: is-the-operator
+    expression: "request.userInfo.username == 'system:serviceaccount:dpu-network-operator:dpu-operator'"
+  validations:
+  - expression: "(object == null ? oldObject : object).metadata.name.startsWith('dpu-verify-')"
+    message: "The DPU operator may create and delete only the namespaces dpu-verify-*."
+  - expression: "object == null || ({\"app\": \"dpu-verify\", \"app.kubernetes.io/name\": \"dpu-verify\", \"app.kubernetes.io/managed-by\": \"dpu-network-operator\", \"pod-security.kubernetes.io/enforce\": \"restricted\", \"dpu.openshift.io/verify\": \"\"}.all(k, object.metadata.?labels[?k] == optional.of({\"app\": \"dpu-verify\", \"app.kubernetes.io/name\": \"dpu-verify\", \"app.kubernetes.io/managed-by\": \"dpu-network-operator\", \"pod-security.kubernetes.io/enforce\": \"restricted\", \"dpu.openshift.io/verify\": \"\"}[k])) && object.metadata.?labels.orValue({}).all(k, k in [\"app\", \"app.kubernetes.io/name\", \"app.kubernetes.io/managed-by\", \"pod-security.kubernetes.io/enforce\", \"dpu.openshift.io/verify\", \"kubernetes.io/metadata.name\"]) && object.metadata.?annotations.orValue({}).all(k, k in [\"openshift.io/node-selector\", \"scheduler.alpha.kubernetes.io/node-selector\"]))"
+    message: The DPU operator may create only restricted namespaces, with the labels of a verification.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dpu-operator-hosts-namespaces
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  policyName: dpu-operator-hosts-namespaces
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dpu-operator-hosts-verification
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      resources:
+      - pods
+      scope: "*"
+    - apiGroups:
+      - ""
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      resources:
+      - services
+      scope: "*"
+    - apiGroups:
+      - ""
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      resources:
+      - serviceaccounts
+      scope: "*"
+    - apiGroups:
+      - networking.k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      resources:
+      - networkpolicies
+      scope: "*"
+  matchConditions:
+  - name: is-the-operator
+    expression: "request.userInfo.username == 'system:serviceaccount:dpu-network-operator:dpu-operator'"
+  validations:
+  - expression: "request.namespace.startsWith('dpu-verify-')"
+    message: "The DPU operator may create objects only in the namespaces dpu-verify-*."
+  - expression: "request.kind.kind != 'Service' || (dyn(object).spec.type in ['ClusterIP', 'NodePort'] && !has(dyn(object).spec.externalIPs))"
+    message: The DPU operator may not claim external addresses.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dpu-operator-hosts-verification
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+spec:
+  policyName: dpu-operator-hosts-verification
+  validationActions:
+  - Deny
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: dpu-operator-hosts
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+rules:
+- apiGroups:
+  - security.openshift.io
+  resources:
+  - securitycontextconstraints
+  resourceNames:
+  - nonroot-v2
+  verbs:
+  - use
+- apiGroups:
+  - machineconfiguration.openshift.io
+  resources:
+  - machineconfigpools
+  - machineosbuilds
+  - machineosconfigs
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - admissionregistration.k8s.io
+  resources:
+  - mutatingwebhookconfigurations
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - config.openshift.io
+  resources:
+  - infrastructures
+  resourceNames:
+  - cluster
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - operator.openshift.io
+  resources:
+  - networks
+  resourceNames:
+  - cluster
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - machineconfiguration.openshift.io
+  resources:
+  - machineconfigpools
+  resourceNames:
+  - dpu-host
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - machineconfiguration.openshift.io
+  resources:
+  - machineconfigs
+  resourceNames:
+  - "99-dpu-host-no-open-vswitch"
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - admissionregistration.k8s.io
+  resources:
+  - mutatingadmissionpolicies
+  - mutatingadmissionpolicybindings
+  resourceNames:
+  - dpu-virtual-functions
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - admissionregistration.k8s.io
+  resources:
+  - mutatingadmissionpolicies
+  - mutatingadmissionpolicybindings
+  resourceNames:
+  - dpu-virtual-functions-daemonsets
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ""
+  resources:
+  - namespaces
+  - persistentvolumeclaims
+  - persistentvolumes
+  - pods
+  - replicationcontrollers
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - apps
+  resources:
+  - daemonsets
+  - deployments
+  - replicasets
+  - statefulsets
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - batch
+  resources:
+  - cronjobs
+  - jobs
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - k8s.cni.cncf.io
+  resources:
+  - network-attachment-definitions
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - nmstate.io
+  resources:
+  - nodenetworkconfigurationpolicies
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - machineconfiguration.openshift.io
+  resources:
+  - machineconfigs
+  verbs:
+  - list
+- apiGroups:
+  - nmstate.io
+  resources:
+  - nodenetworkstates
+  verbs:
+  - list
+- apiGroups:
+  - ""
+  resources:
+  - nodes
+  verbs:
+  - patch
+- apiGroups:
+  - ""
+  resources:
+  - pods
+  - pods/eviction
+  - serviceaccounts
+  verbs:
+  - create
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - clusterroles
+  resourceNames:
+  - dpu-ovnkube
+  verbs:
+  - list
+  - patch
+  - escalate
+- apiGroups:
+  - ""
+  resources:
+  - namespaces
+  verbs:
+  - get
+  - create
+  - delete
+- apiGroups:
+  - ""
+  resources:
+  - services
+  verbs:
+  - list
+  - create
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - networkpolicies
+  verbs:
+  - list
+  - create
+- apiGroups:
+  - ""
+  resources:
+  - events
+  - limitranges
+  verbs:
+  - list
+- apiGroups:
+  - policy.networking.k8s.io
+  resources:
+  - adminnetworkpolicies
+  - baselineadminnetworkpolicies
+  verbs:
+  - list
+- apiGroups:
+  - k8s.ovn.org
+  resources:
+  - egressfirewalls
+  verbs:
+  - list
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: dpu-operator-hosts
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: dpu-operator-hosts
+subjects:
+- kind: ServiceAccount
+  name: dpu-operator
+  namespace: dpu-network-operator
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: dpu-operator-hosts
+  namespace: openshift-sriov-network-operator
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+rules:
+- apiGroups:
+  - sriovnetwork.openshift.io
+  resources:
+  - sriovnetworknodepolicies
+  - sriovnetworknodestates
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - apps
+  resources:
+  - daemonsets
+  resourceNames:
+  - sriov-device-plugin
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - sriovnetwork.openshift.io
+  resources:
+  - sriovoperatorconfigs
+  resourceNames:
+  - default
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - sriovnetwork.openshift.io
+  resources:
+  - sriovnetworknodepolicies
+  verbs:
+  - create
+  - patch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: dpu-operator-hosts
+  namespace: openshift-sriov-network-operator
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: dpu-operator-hosts
+subjects:
+- kind: ServiceAccount
+  name: dpu-operator
+  namespace: dpu-network-operator
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: dpu-operator-hosts
+  namespace: openshift-network-operator
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+rules:
+- apiGroups:
+  - ""
+  resources:
+  - configmaps
+  resourceNames:
+  - hardware-offload-config
+  verbs:
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: dpu-operator-hosts
+  namespace: openshift-network-operator
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: dpu-operator-hosts
+subjects:
+- kind: ServiceAccount
+  name: dpu-operator
+  namespace: dpu-network-operator
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: dpu-operator-hosts
+  namespace: default
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+rules:
+- apiGroups:
+  - k8s.cni.cncf.io
+  resources:
+  - network-attachment-definitions
+  resourceNames:
+  - dpu
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ""
+  resources:
+  - configmaps
+  resourceNames:
+  - dpu-hosts
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ""
+  resources:
+  - configmaps
+  resourceNames:
+  - dpu-hosts
+  verbs:
+  - create
+  - patch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: dpu-operator-hosts
+  namespace: default
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: dpu-operator-hosts
+subjects:
+- kind: ServiceAccount
+  name: dpu-operator
+  namespace: dpu-network-operator
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: dpu-operator-hosts
+  namespace: openshift-ovn-kubernetes
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+rules:
+- apiGroups:
+  - k8s.cni.cncf.io
+  resources:
+  - network-attachment-definitions
+  resourceNames:
+  - default
+  verbs:
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: dpu-operator-hosts
+  namespace: openshift-ovn-kubernetes
+  labels:
+    app.kubernetes.io/managed-by: dpu-network-operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: dpu-operator-hosts
+subjects:
+- kind: ServiceAccount
+  name: dpu-operator
+  namespace: dpu-network-operator

@@ -1,0 +1,205 @@
+"""Renders the objects by which a tenant's administrator lets the operator move hosts: roles, and their limits.
+
+RBAC can't restrict a patch to some fields, or a creation to some namespaces. So each write that would otherwise amount
+to the administrator's permissions has a ValidatingAdmissionPolicy, which applies only to the operator's account.
+"""
+
+import json
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from dpu_operator import kinds
+from dpu_operator.hosts import permissions
+from dpu_operator.hosts.plan.names import MANAGER, POOL
+from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
+from dpu_operator.hosts.plan.settings import HostsSettings
+from dpu_operator.hosts.verify import plan as verification
+from dpu_operator.kinds import Kind, Obj
+from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, FIELD_MANAGER, HOST_LABEL, MANAGED_BY_LABEL, OPERATOR_ACCOUNT
+from dpu_operator.plan.delivery.pool_state import DESIRED_CONFIG, DESIRED_IMAGE
+from dpu_operator.plan.maintenance.steps import REMEDIATION
+from dpu_operator.plan.nodes.host_label import BGP_LABEL, POOL_LABEL
+from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
+from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
+
+_RBAC, _ADMISSION = "rbac.authorization.k8s.io", "admissionregistration.k8s.io/v1"
+_USER = f"system:serviceaccount:{ACCOUNTS_NAMESPACE}:{OPERATOR_ACCOUNT}"
+_NON_ROOT = {
+    "apiGroups": ["security.openshift.io"],
+    "resources": ["securitycontextconstraints"],
+    "resourceNames": ["nonroot-v2"],
+    "verbs": ["use"],
+}
+"""The verification's pods name their user, which OpenShift's default constraints forbid."""
+
+
+def objects(settings: HostsSettings, host_label: str) -> Iterator[Obj]:
+    """Yield the policies before the roles, so that the account never has the permissions without their limits."""
+    yield from _nodes(host_label)
+    yield from _cards()
+    yield from _admission()
+    if settings.verify:
+        yield from _verification(settings.verification_labels)
+    yield from _roles(verify=bool(settings.verify))
+
+
+def _roles(*, verify: bool) -> Iterator[Obj]:
+    resources: dict[tuple[str | None, str, str, tuple[str, ...]], set[str]] = defaultdict(set)
+    for each in permissions.needed(verify=verify):
+        resources[each.ref.namespace, each.ref.kind.group, each.ref.name, each.verbs].add(permissions.resource(each))
+    rules: dict[str | None, list[Obj]] = defaultdict(list, {None: [_NON_ROOT] if verify else []})
+    for (namespace, group, name, verbs), plurals in resources.items():
+        names = {"resourceNames": [name]} if name else {}
+        rules[namespace].append({"apiGroups": [group], "resources": sorted(plurals), **names, "verbs": list(verbs)})
+    for namespace, granted in rules.items():
+        kind, version = "Role" if namespace else "ClusterRole", f"{_RBAC}/v1"
+        yield {"apiVersion": version, "kind": kind, "metadata": _meta(MANAGER, namespace), "rules": granted}
+        yield {
+            "apiVersion": version,
+            "kind": f"{kind}Binding",
+            "metadata": _meta(MANAGER, namespace),
+            "roleRef": {"apiGroup": _RBAC, "kind": kind, "name": MANAGER},
+            "subjects": [{"kind": "ServiceAccount", "name": OPERATOR_ACCOUNT, "namespace": ACCOUNTS_NAMESPACE}],
+        }
+
+
+def _nodes(host_label: str) -> Iterator[Obj]:
+    labels = [HOST_LABEL, POOL_LABEL, host_label, BGP_LABEL, REMEDIATION]
+    removable = [DESIRED_IMAGE, MGMT_PORT, CHASSIS_ID, GATEWAY_ANNOTATION]
+    own = f"k.startsWith('dpu.openshift.io/') || k in {_cel([DESIRED_CONFIG, DPU_HOST_ADDR])}"
+    desired = f"metadata.?annotations[?'{DESIRED_CONFIG}'].orValue('')"
+    taints = "spec.?taints.orValue([])"
+    ours = f"t.key == '{HOST_LABEL}' && t.effect == 'NoSchedule'"
+    fixed = ("metadata.?ownerReferences", "metadata.?finalizers", "spec.?providerID", "spec.?podCIDRs")
+    rules = {
+        "may not change control plane nodes": f"!{_map('oldObject', 'labels')}.exists(k, k in {_cel(CONTROL_PLANE)})",
+        "may change only the labels of hosts": _changes_only("labels", f"k in {_cel(labels)}"),
+        "may change only the annotations of hosts": _changes_only("annotations", own, f"k in {_cel(removable)}"),
+        f"may assign only a configuration of the pools worker and {POOL}": (
+            f"object.{desired} == oldObject.{desired} || "
+            f"object.{desired}.matches('^rendered-(worker|{POOL})-[0-9a-f]+$')"
+        ),
+        "may change only the taint of hosts": (
+            f"object.{taints}.filter(t, !({ours})) == oldObject.{taints}.filter(t, !({ours}))"
+        ),
+        "may not change a node's owners, provider or networks": " && ".join(
+            f"object.{path} == oldObject.{path}" for path in fixed
+        ),
+    }
+    yield from _bound(_policy("nodes", [kinds.NODE], ["UPDATE"], rules))
+
+
+def _cards() -> Iterator[Obj]:
+    fields = ["nodeSelector", "nicSelector", "numVfs", "resourceName", "deviceType"]
+    rules = {
+        "may write only the policies of hosts": (
+            "object.metadata.name.matches('^dpu-(management|pods)-') && "
+            f"object.spec.nodeSelector.exists(k, k == '{HOST_LABEL}')"
+        ),
+        "may only divide the virtual functions of hosts": (
+            # The SR-IOV operator's webhook adds the defaults of priority and isRdma.
+            f"object.spec.all(k, k in {_cel([*fields, 'priority', 'isRdma'])}) && object.spec.deviceType == 'netdevice'"
+        ),
+    }
+    yield from _bound(_policy("cards", [kinds.SRIOV_POLICY], ["CREATE", "UPDATE"], rules))
+
+
+def _admission() -> Iterator[Obj]:
+    users = f"r.resources == ['users'] && r.resourceNames.all(n, n.startsWith('{node_user('')}'))"
+    groups = f"r.resources == ['groups'] && r.resourceNames == {_cel(GROUPS)}"
+    rules = {
+        "may only let the DPUs act as kubelets": (
+            "!has(object.aggregationRule) && object.metadata.?labels == oldObject.metadata.?labels && "
+            "object.rules.all(r, r.verbs == ['impersonate'] && r.apiGroups == [''] && has(r.resourceNames) && "
+            f"size(r.resourceNames) > 0 && (({users}) || ({groups})))"
+        )
+    }
+    yield from _bound(_policy("admission", [kinds.CLUSTER_ROLE], ["UPDATE"], rules))
+    # A policy can't look up a Node, but it can be evaluated once for each Node that its binding selects.
+    user = f"'{node_user('')}' + params.metadata.name"
+    rules = {"may not admit a control plane node": f"!object.rules.exists(r, ({user}) in r.?resourceNames.orValue([]))"}
+    policy = _policy("control-plane", [kinds.CLUSTER_ROLE], ["UPDATE"], rules)
+    policy["spec"]["paramKind"] = {"apiVersion": "v1", "kind": "Node"}
+    yield policy
+    for label in CONTROL_PLANE:
+        binding = _binding(policy, f"{MANAGER}-{label.partition('/')[2]}")
+        selector = {"matchExpressions": [{"key": label, "operator": "Exists"}]}
+        binding["spec"]["paramRef"] = {"selector": selector, "parameterNotFoundAction": "Allow"}
+        yield binding
+
+
+def _verification(labels: Mapping[str, str]) -> Iterator[Obj]:
+    prefix, metadata = verification.NAMESPACE_PREFIX, verification.namespace(labels, "")["metadata"]
+    rules = {
+        f"may create and delete only the namespaces {prefix}*": (
+            f"(object == null ? oldObject : object).metadata.name.startsWith('{prefix}')"
+        ),
+        "may create only restricted namespaces, with the labels of a verification": (
+            f"object == null || ({_cel(metadata['labels'])}.all(k, object.metadata.?labels[?k] == "
+            f"optional.of({_cel(metadata['labels'])}[k])) && {_map('object', 'labels')}.all(k, "
+            f"k in {_cel([*metadata['labels'], 'kubernetes.io/metadata.name'])}) && "
+            f"{_map('object', 'annotations')}.all(k, k in {_cel(list(metadata['annotations']))}))"
+        ),
+    }
+    yield from _bound(_policy("namespaces", [kinds.NAMESPACE], ["CREATE", "DELETE"], rules))
+    rules = {
+        f"may create objects only in the namespaces {prefix}*": f"request.namespace.startsWith('{prefix}')",
+        "may not claim external addresses": (
+            "request.kind.kind != 'Service' || "
+            "(dyn(object).spec.type in ['ClusterIP', 'NodePort'] && !has(dyn(object).spec.externalIPs))"
+        ),
+    }
+    created = [kinds.POD, kinds.SERVICE, kinds.SERVICE_ACCOUNT, kinds.NETWORK_POLICY]
+    yield from _bound(_policy("verification", created, ["CREATE"], rules))
+
+
+def _changes_only(field: str, writable: str, removable: str = "false") -> str:
+    """Return an expression that holds if each changed key `k` of a map is writable, or was removable."""
+    new, old = _map("object", field), _map("oldObject", field)
+    return (
+        f"{new}.all(k, {writable} || oldObject.metadata.?{field}[?k] == object.metadata.?{field}[?k]) && "
+        f"{old}.all(k, {writable} || {removable} || k in {new})"
+    )
+
+
+def _map(obj: str, field: str) -> str:
+    return f"{obj}.metadata.?{field}.orValue({{}})"
+
+
+def _cel(value: Collection[str]) -> str:
+    return json.dumps(value)
+
+
+def _policy(name: str, covered: Sequence[Kind], operations: Sequence[str], rules: Mapping[str, str]) -> Obj:
+    """Return a policy for the operator's account. `rules` maps each message to its expression."""
+    resources = [
+        {"apiGroups": [kind.group], "apiVersions": ["*"], "operations": list(operations), "resources": [kind.plural]}
+        | {"scope": "*"}
+        for kind in covered
+    ]
+    spec = {
+        "failurePolicy": "Fail",
+        "matchConstraints": {"resourceRules": resources},
+        "matchConditions": [{"name": "is-the-operator", "expression": f"request.userInfo.username == '{_USER}'"}],
+        "validations": [{"expression": rule, "message": f"The DPU operator {text}."} for text, rule in rules.items()],
+    }
+    metadata = _meta(f"{MANAGER}-{name}")
+    return {"apiVersion": _ADMISSION, "kind": "ValidatingAdmissionPolicy", "metadata": metadata, "spec": spec}
+
+
+def _bound(policy: Obj) -> tuple[Obj, Obj]:
+    return policy, _binding(policy, policy["metadata"]["name"])
+
+
+def _binding(policy: Obj, name: str) -> Obj:
+    spec = {"policyName": policy["metadata"]["name"], "validationActions": ["Deny"]}
+    return {"apiVersion": _ADMISSION, "kind": "ValidatingAdmissionPolicyBinding", "metadata": _meta(name), "spec": spec}
+
+
+def _meta(name: str, namespace: str | None = None) -> Obj:
+    return {
+        "name": name,
+        **({"namespace": namespace} if namespace else {}),
+        "labels": {MANAGED_BY_LABEL: FIELD_MANAGER},
+    }

@@ -1,0 +1,58 @@
+"""The permissions that the operator's account needs in a tenant to move hosts, beyond those of `tenant-rbac`."""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from dpu_operator import kinds
+from dpu_operator.hosts import inventory
+from dpu_operator.hosts.observe import HOST_OBJECTS
+from dpu_operator.hosts.plan.admission import ROLE_REF
+from dpu_operator.hosts.plan.names import HOSTS_REF
+from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.concurrency import map_concurrently
+from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+
+_WATCH = ("list", "watch")
+
+
+class Permission(NamedTuple):
+    """Verbs on the objects of `ref`. An empty name means all, and so does no namespace."""
+
+    ref: Ref
+    verbs: tuple[str, ...]
+    subresource: str = ""
+
+
+def needed(*, verify: bool) -> Iterator[Permission]:
+    yield from (Permission(ref, _WATCH) for ref in HOST_OBJECTS)
+    yield from (_on_all(kind, *_WATCH) for kind in inventory.KINDS)
+    yield from (_on_all(kind, "list") for kind in (kinds.MACHINE_CONFIG, kinds.NETWORK_STATE))
+    yield _on_all(kinds.NODE, "patch")
+    yield Permission(Ref(kinds.POD, None, ""), ("create",), "eviction")
+    yield Permission(Ref(kinds.SRIOV_POLICY, SRIOV_NAMESPACE, ""), ("create", "patch"))
+    yield Permission(HOSTS_REF, ("create", "patch"))
+    # Without `escalate`, the account would need to be allowed to impersonate every node itself.
+    yield Permission(ROLE_REF, ("list", "patch", "escalate"))
+    if verify:
+        yield _on_all(kinds.NAMESPACE, "get", "create", "delete")
+        yield from (_on_all(kind, "create") for kind in (kinds.POD, kinds.SERVICE_ACCOUNT))
+        yield from (_on_all(kind, "list", "create") for kind in (kinds.SERVICE, kinds.NETWORK_POLICY))
+        diagnosed = (kinds.LIMIT_RANGE, kinds.EVENT, kinds.ADMIN_POLICY, kinds.BASELINE_POLICY, kinds.EGRESS_FIREWALL)
+        yield from (_on_all(kind, "list") for kind in diagnosed)
+
+
+async def missing(tenant: Cluster, *, verify: bool) -> list[str]:
+    """Return the writes that the account may not make. They must be known before a host is drained."""
+    writes = [(verb, each) for each in needed(verify=verify) for verb in each.verbs if verb not in _WATCH]
+    allowed = await map_concurrently(
+        lambda write: tenant.review_access(write[0], write[1].ref, subresource=write[1].subresource), writes
+    )
+    return [f"{verb} {resource(each)}" for (verb, each), yes in zip(writes, allowed, strict=True) if not yes]
+
+
+def resource(permission: Permission) -> str:
+    return "/".join(filter(None, (permission.ref.kind.plural, permission.subresource)))
+
+
+def _on_all(kind: kinds.Kind, *verbs: str) -> Permission:
+    return Permission(Ref(kind, None, ""), verbs)

@@ -1,0 +1,267 @@
+"""The operator hands hosts over as `spec.hosts` says, with only the permissions that `hosts manifests` prints."""
+
+import json
+import subprocess
+import sys
+import threading
+from contextlib import contextmanager
+
+import pytest
+
+from dpu_operator import cli
+from dpu_operator.hosts.plan.admission import admitted_hosts
+from dpu_operator.hosts.verify.plan import LABEL
+from tests.cluster.test_conditions import report
+from tools import yamlfiles
+from tools.lab.cluster import mco
+from tools.lab.cluster.client import kind_of, name_of, namespace_of
+from tools.lab.hosts.workers import NETWORK_LABEL
+from tools.lab.lab import DPUS
+from tools.lab.stage import CONFIG, config
+from tools.lab.tenant.credentials import HOSTS, PODS
+from tools.programs import binaries, directories
+from tools.programs.waiting import eventually
+
+GIT = directories.REPOSITORY / "charts" / "gitops"
+ROLLED_OUT = "HostsRolledOut"
+FIRST, SECOND, THIRD = HOSTS
+WRITES = ("create", "patch", "update", "delete")
+
+
+class Site:
+    """A running operator, whose DPUs are ready and whose hosts are ordinary workers that are not admitted."""
+
+    def __init__(self, stage):
+        self.stage, self.lab, self.tenant = stage, stage.lab, stage.lab.tenant.admin
+        self.machines = mco.Control(self.tenant)
+
+    def kubectl(self, cluster, *words):
+        argv = [binaries.path("kubectl"), f"--kubeconfig={cluster.admin_kubeconfig}", *words]
+        done = subprocess.run(argv, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def consent(self):
+        self.kubectl(self.lab.tenant, "apply", "--server-side", "--force-conflicts", "-f", GIT / "tenant")
+
+    def set_hosts(self, **hosts):
+        """Replace spec.hosts, or remove it."""
+        spec = {"hosts": {"verification": "Disabled"} | hosts} if hosts else {}
+        generation = self.lab.infra.admin.apply(config(**spec))["metadata"]["generation"]
+        self.stage.wait(lambda: self.status()["observedGeneration"] == generation, "the operator to see the change")
+
+    def status(self):
+        return self.stage.resource()["status"]
+
+    def wait(self, reason, contains=""):
+        status = {"HostsMoved": "True", "HostsUnknown": "Unknown"}.get(reason, "False")
+        return self.stage.wait_condition(ROLLED_OUT, status, reason=reason, contains=contains, timeout=90)
+
+    def states(self):
+        nodes = (self.tenant.get("v1/Node", host) for host in HOSTS)
+        return [node["metadata"]["annotations"].get("dpu.openshift.io/host-state") for node in nodes]
+
+    def admitted(self):
+        return set(admitted_hosts(self.tenant.get("rbac.authorization.k8s.io/v1/ClusterRole", PODS)))
+
+    def requests(self):
+        """Return the operator's completed requests to the tenant, without its access reviews."""
+        user = self.lab.credentials.operator_user
+        lines = (line for line in self.lab.tenant.audit_log.read_text().split("\n")[:-1] if user in line)
+        events = (each for each in map(json.loads, lines) if each["user"]["username"] == user)
+        return [each for each in events if "reviews" not in each["requestURI"] and each["stage"] == "ResponseComplete"]
+
+    def writes(self):
+        return sum(each["verb"] in WRITES for each in self.requests())
+
+    def command(self, *words):
+        infra, tenant = self.lab.infra.admin_kubeconfig, self.lab.tenant.admin_kubeconfig
+        return cli.main(["hosts", *words, f"--infra-kubeconfig={infra}", f"--tenant-kubeconfig={tenant}"])
+
+    def hold_in_reboot(self, **hosts):
+        """Start a hand-over whose first host stays in its reboot until `release`."""
+        self.machines.stall("dpu-host")
+        self.set_hosts(**hosts)
+        self.wait("HandingOver", "to update and reboot")
+
+    def release(self):
+        self.machines.resume()
+
+
+@pytest.fixture
+def site(idle):
+    lab = idle.lab
+    lab.start_hosts()
+    lab.credentials.install(nodes=())
+    idle.process.start()
+    lab.infra.admin.apply(config())
+    idle.wait_condition("MachineConfigApplied", "True")
+    for dpu in DPUS:
+        report(idle, dpu)
+    idle.wait_condition("HostsConfigured", "True")
+    yield Site(idle)
+    idle.process.terminate()
+    for item in yamlfiles.everything(GIT / "tenant" / "hosts.yaml"):
+        lab.tenant.admin.delete(kind_of(item), name_of(item), namespace_of(item))
+    lab.stop_hosts()
+    lab.credentials.install()
+
+
+@contextmanager
+def simulated_probes(site, error):
+    """Report the verification's pods as a kubelet would. `error[0]` is what the check `worker` reports."""
+    stop = threading.Event()
+
+    def status_of(pod):
+        if name_of(pod).endswith("server"):
+            return {"phase": "Running", "podIP": "10.128.0.9"}
+        checks = json.loads(pod["spec"]["containers"][0]["command"][-3])
+        results = {name: {"error": error[0]} if name == "worker" and error[0] else {} for name in checks}
+        state = {"terminated": {"exitCode": 0, "message": json.dumps(results)}}
+        container = {"name": "probe", "state": state, "ready": False, "restartCount": 0, "image": "i", "imageID": ""}
+        return {"phase": "Succeeded", "containerStatuses": [container]}
+
+    def simulate():
+        while not stop.wait(0.2):
+            for pod in site.tenant.list("v1/Pod", labels=LABEL):
+                if not (status := status_of(pod)).keys() <= pod["status"].keys():
+                    site.tenant.patch("v1/Pod", name_of(pod), {"status": status}, namespace_of(pod), "status")
+
+    thread = threading.Thread(target=simulate)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+@pytest.mark.timeout(900)
+def test_example_for_git_is_rolled_out_and_stays_in_sync(site, capsys):
+    infra, stage, error = site.lab.infra, site.stage, ["timed out"]
+    sync = ("--server-side", "--force-conflicts", "-f")
+    assert site.command("preview", "-f", str(GIT / "infra/ovnkubeconfig.yaml")) == 0
+    assert [line.split()[:2] for line in capsys.readouterr().out.splitlines()[1:]] == [
+        [FIRST, "HandOver"],
+        [SECOND, "HandOver"],
+    ]
+
+    site.kubectl(infra, "apply", *sync, GIT / "infra")
+    site.wait("HostCheckFailed", "hosts manifests")
+    assert (site.states(), site.admitted()) == ([None] * 3, set())
+
+    def attempt(number):
+        infra.admin.patch(CONFIG, "cluster", {"spec": {"hosts": {"attempt": number}}}, "tenant-1")
+
+    with simulated_probes(site, error):
+        site.consent()
+        site.wait("HostMoveFailed", "set spec.hosts.attempt to 2")
+        assert site.states() == ["HandingOver", None, None]
+        assert site.admitted() == {FIRST, SECOND}, "the third DPU's claim admits nothing"
+
+        error[0], before = "", site.writes()
+        stage.process.restart()
+        infra.admin.patch(CONFIG, "cluster", {"spec": {"hosts": {"timeoutSeconds": 600}}}, "tenant-1")
+        generation = stage.resource()["metadata"]["generation"]
+        stage.wait(lambda: site.status()["observedGeneration"] == generation, "the new operator's status")
+        assert (stage.conditions()[ROLLED_OUT]["reason"], site.writes()) == ("HostMoveFailed", before)
+
+        attempt(2)
+        site.wait("HandingOver")
+        site.kubectl(infra, "wait", "okc/cluster", "-n=tenant-1", f"--for=condition={ROLLED_OUT}", "--timeout=3m")
+    assert site.states() == ["HandedOver", "HandedOver", None]
+    assert site.status()["hosts"] == {"total": 2, "done": 2, "pending": [], "failures": []}
+    finished = f"provides the network of {SECOND}"
+    stage.wait(lambda: finished in str(infra.admin.list("v1/Event", "tenant-1")), "the Event for the last host")
+    # `diff` exits with 1 if a sync would change anything.
+    site.kubectl(infra, "diff", *sync, GIT / "infra")
+    site.kubectl(site.lab.tenant, "diff", *sync, GIT / "tenant")
+
+
+@pytest.mark.timeout(600)
+def test_only_take_back_takes_a_host_back(site):
+    site.consent()
+    site.set_hosts(names=[FIRST], paused=True)
+    site.wait("HostsPaused")
+    assert site.status()["hosts"]["pending"] == [{"name": FIRST, "action": "HandOver", "message": ""}]
+    assert (site.states(), site.admitted()) == ([None] * 3, set())
+
+    site.hold_in_reboot(names=[FIRST, SECOND])
+    assert site.status()["state"] == "HandingOver 0/2"
+    site.set_hosts()
+    site.release()
+    site.stage.wait(lambda: ROLLED_OUT not in site.stage.conditions(), "the host under way to be finished", 90)
+    assert (site.states(), "hosts" in site.status()) == (["HandedOver", None, None], False)
+
+    site.set_hosts(names=[FIRST], takeBack=[FIRST])
+    site.wait("HostsMoved")
+    assert site.states() == ["TakenBack", None, None]
+    assert NETWORK_LABEL not in site.tenant.get("v1/Node", FIRST)["metadata"]["labels"]
+    assert site.command("hand-over", FIRST, "--yes") == 3
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_command_takes_over_and_the_operator_yields(site):
+    site.consent()
+    site.hold_in_reboot(names=[FIRST])
+    tenant = f"--tenant-kubeconfig={site.lab.tenant.admin_kubeconfig}"
+    words = ["take-back", FIRST, "--yes", "--timeout=3m", "-f", GIT / "infra/ovnkubeconfig.yaml", tenant]
+    with subprocess.Popen([sys.executable, "-m", "dpu_operator.cli", "hosts", *words]) as command:
+        site.release()
+    assert command.returncode == 0
+    site.wait("MovedByCommand", f"has taken {FIRST} back")
+    assert site.states() == ["TakenBack", None, None]
+    site.kubectl(site.lab.tenant, "annotate", "node", FIRST, "dpu.openshift.io/host-state-")
+    site.wait("HostsMoved")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_operator_is_killed_after_each_write(site):
+    site.consent()
+    site.stage.process.kill()
+    site.lab.infra.admin.apply(config(hosts={"names": [FIRST], "verification": "Disabled"}))
+    kills = 0
+    while site.states()[0] != "HandedOver":
+        before = site.writes()
+        site.stage.process.start()
+        eventually(lambda before=before: site.writes() > before, "the next write", timeout=120, every=0.01)
+        site.stage.process.kill()
+        kills += 1
+    site.stage.process.start()
+    site.wait("HostsMoved")
+    assert kills >= 5, "one for the preparation, the cordon, the pool, the label and the uncordon"
+    assert not site.tenant.get("v1/Node", FIRST)["spec"].get("unschedulable")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("which", ["tenant", "infra"])
+def test_hand_over_outlasts_an_api_server(site, which):
+    site.consent()
+    site.hold_in_reboot(names=[FIRST, SECOND])
+    cluster = getattr(site.lab, which)
+    cluster.proxy.set("cut")
+    site.release()
+    site.stage.wait(lambda: site.tenant.get(mco.POOL, "dpu-host")["status"]["updatedMachineCount"], "the reboot")
+    if which == "tenant":
+        site.wait("HostsUnknown")
+    cluster.proxy.set("pass")
+    site.wait("HostsMoved")
+    assert site.states() == ["HandedOver", "HandedOver", None]
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_host_whose_label_is_removed_does_not_start(site):
+    site.consent()
+    site.kubectl(site.lab.tenant, "label", "node", *HOSTS, "rack=r7")
+    site.hold_in_reboot(selector={"matchLabels": {"rack": "r7"}})
+    site.kubectl(site.lab.tenant, "label", "node", FIRST, SECOND, "rack-")
+    site.release()
+    site.wait("HostsMoved")
+    assert site.states() == ["HandedOver", None, "HandedOver"]
+    site.kubectl(site.lab.tenant, "label", "node", THIRD, "rack-")
+    site.wait("NoHostSelected")
+    assert site.states() == ["HandedOver", None, "HandedOver"]

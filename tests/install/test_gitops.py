@@ -1,0 +1,82 @@
+"""The example in charts/gitops: it is current, and its health check for Argo CD follows the conditions."""
+
+import json
+import os
+import subprocess
+
+import pytest
+import yaml
+
+from dpu_operator import cli
+from tools.lab.stage import config
+from tools.programs import debs, directories
+
+GIT = directories.REPOSITORY / "charts" / "gitops"
+HEALTHY = {"Available": "True", "Progressing": "False", "Degraded": "False"}
+
+
+def test_tenants_part_is_what_the_command_prints(capsys):
+    assert cli.main(["hosts", "manifests", "-f", str(GIT / "infra" / "ovnkubeconfig.yaml")]) == 0
+    assert capsys.readouterr().out == (GIT / "tenant" / "hosts.yaml").read_text()
+
+
+def test_applications_sync_both_folders():
+    applications = yaml.safe_load_all((GIT / "argocd" / "applications.yaml").read_text())
+    assert [(GIT / each["spec"]["source"]["path"]).is_dir() for each in applications] == [True, True]
+
+
+def as_lua(value):
+    if isinstance(value, dict):
+        return "{" + ", ".join(f"{key} = {as_lua(each)}" for key, each in value.items()) + "}"
+    return "{" + ", ".join(map(as_lua, value)) + "}" if isinstance(value, list) else json.dumps(value)
+
+
+@pytest.mark.parametrize(
+    ("generation", "conditions", "expected"),
+    [
+        (1, HEALTHY, "Healthy"),
+        (1, HEALTHY | {"HostsRolledOut": "True HostsMoved"}, "Healthy"),
+        (2, HEALTHY, "Progressing"),
+        (1, {}, "Progressing"),
+        (1, HEALTHY | {"Progressing": "True"}, "Progressing"),
+        (1, HEALTHY | {"HostsRolledOut": "False HostAwaitsDpu"}, "Progressing"),
+        (1, HEALTHY | {"HostsRolledOut": "False HostsPaused"}, "Suspended"),
+        (1, HEALTHY | {"HostsRolledOut": "False HostMoveFailed", "Degraded": "True"}, "Degraded"),
+    ],
+)
+def test_health_check_follows_the_conditions(generation, conditions, expected):
+    """Argo CD runs it in an implementation of Lua 5.1."""
+    (script,) = yaml.safe_load((GIT / "argocd" / "health.yaml").read_text())["data"].values()
+    listed = [
+        {"type": name, "status": text.split()[0], "reason": text.split()[-1], "message": "m"}
+        for name, text in conditions.items()
+    ]
+    obj = {"metadata": {"generation": generation}, "status": {"observedGeneration": 1, "conditions": listed}}
+    program = f"obj = {as_lua(obj)}\nprint((function()\n{script}\nend)().status)"
+    root = debs.unpacked(["lua5.1"], needs=True)
+    libraries = ":".join(str(each.parent) for each in root.rglob("*.so.*"))
+    done = subprocess.run(
+        [root / "usr/bin/lua5.1", "-"],
+        input=program, env=os.environ | {"LD_LIBRARY_PATH": libraries}, capture_output=True, text=True, check=True,
+    )  # fmt: skip
+    assert done.stdout == f"{expected}\n"
+
+
+@pytest.mark.parametrize(
+    ("hosts", "printed", "omitted"),
+    [
+        ({"verification": "Disabled"}, "pods/eviction", "dpu-verify"),
+        ({"verificationLabels": {"team": "net"}}, '"team"', "MutatingAdmissionPolicy"),
+        ({"verificationLabels": {"pod-security.kubernetes.io/enforce": "privileged"}}, "", "kind"),
+    ],
+)
+def test_permissions_follow_the_resource(hosts, printed, omitted, tmp_path, capsys):
+    (tmp_path / "config.yaml").write_text(yaml.safe_dump(config(hosts=hosts)))
+    assert cli.main(["hosts", "manifests", "-f", str(tmp_path / "config.yaml")]) == (0 if printed else 1)
+    output = str(list(yaml.safe_load_all(capsys.readouterr().out)))
+    assert (printed in output, omitted in output) == (True, False)
+
+
+def test_release_4_23_gets_the_policies_for_pods(capsys):
+    assert cli.main(["hosts", "manifests", "-f", str(GIT / "infra" / "ovnkubeconfig.yaml"), "--release=4.23"]) == 0
+    assert "kind: MutatingAdmissionPolicy\n" in capsys.readouterr().out
