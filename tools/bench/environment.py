@@ -25,7 +25,7 @@ from tools.lab.cluster.kubeconfig import Access
 from tools.lab.lab import DPUS, POOL, Lab
 from tools.lab.operator_run import namespace
 from tools.lab.stage import CONFIG, Stage, config
-from tools.lab.tenant.credentials import mint
+from tools.lab.tenant.credentials import mint, printed
 from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
 from tools.programs.waiting import eventually
 
@@ -221,6 +221,32 @@ class Environment:
             source_namespace=FLOOR if name == "floor" else OVN_NAMESPACE,
             copy_namespace=FLOOR if name == "floor" else TENANT,
         )
+
+    def other_tenants_side(self) -> Side:
+        """Add a resource whose OVN namespace is a copy of the tenant's, and return the client for its copies.
+
+        Changes there restart no pod of the first resource. It has no host, so it takes no part in a hand-over.
+        """
+        space, source, admin = "tenant-other", "other-ovn-kubernetes", self.tenant.admin
+        namespace(admin, source)
+        for kind in ("v1/ConfigMap", "apps/v1/DaemonSet", "apps/v1/Deployment"):
+            for item in admin.list(kind, OVN_NAMESPACE):
+                annotations = item["metadata"].get("annotations", {})
+                copy = item | {
+                    "metadata": {"name": item["metadata"]["name"], "namespace": source, "annotations": annotations}
+                }
+                admin.apply(copy)
+        for item in printed("", (), source):
+            if item["metadata"].get("namespace") == source:
+                admin.apply(item)
+        self.prepare_namespace(space)
+        self.admin.apply(mco.pool(space, {"matchLabels": {f"bench.invalid/{space}": ""}}, ["worker", space]))
+        self.create(space, pool=space, tenantNamespace=source)
+        self.wait_synced(space)
+        tenant, infra = (
+            each.access("dpu-bench", ("system:masters",), direct=True) for each in (self.tenant, self.infra)
+        )
+        return Side("operator", tenant=tenant, infra=infra, source_namespace=source, copy_namespace=space)
 
     # -- observation --------------------------------------------------------------------------------------------
 

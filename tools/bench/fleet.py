@@ -13,6 +13,7 @@ from tools.bench import process, views
 from tools.bench.environment import TENANT_NODE, Environment, say
 from tools.lab.cluster import kwok, mco
 from tools.lab.cluster.client import Client, Object, name_of
+from tools.lab.machines import add_host, address
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs.ports import free_port
 from tools.programs.waiting import eventually
@@ -149,30 +150,6 @@ def agent_report(boot_id: str, state: State = State.READY) -> dict[str, str]:
     """Return the annotations of an agent that runs the default configuration in this boot."""
     config_hash, now = HostConfig().config_hash(), dt.datetime.now(dt.UTC)
     return NodeReport(state, "as the bench wants it", config_hash, boot_id, now, "0.1.0").to_annotations()
-
-
-def add_host(admin: Client, template: Object, name: str, index: int, labels: dict[str, str] | None = None) -> None:
-    """Create a copy of a tenant's Node with another name and address."""
-    meta, own = template["metadata"], address(20, index)
-    before = template["status"]["addresses"][0]["address"]
-    notes = {key: value.replace(before, own).replace(meta["name"], name) for key, value in meta["annotations"].items()}
-    labels = meta["labels"] | {"kubernetes.io/hostname": name} | (labels or {})
-    addresses = [{"type": "InternalIP", "address": own}, {"type": "Hostname", "address": name}]
-    admin.create(
-        {
-            "apiVersion": "v1",
-            "kind": "Node",
-            "metadata": {"name": name, "labels": labels, "annotations": notes},
-            "status": template["status"] | {"addresses": addresses},
-        }
-    )
-    # Admission taints every new node, and no controller in this cluster would remove the taint.
-    admin.patch("v1/Node", name, {"spec": {"taints": None}})
-
-
-def address(second: int, index: int) -> str:
-    """Return the address of a node in the network 10.`second`.0.0/16."""
-    return f"10.{second}.{index // 250}.{index % 250 + 1}"
 
 
 class Heartbeats:

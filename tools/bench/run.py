@@ -32,8 +32,9 @@ FLEET = "fleet"
 """Runs in its own lab, with a thousand DPUs and no other tenants."""
 FLEET_DPUS = 1000
 HAND_OVER = "hand-over"
+ROLLOUT = "rollout"
 """Runs in its own labs, with up to a hundred hosts that reboot."""
-PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, CHURN, HOSTILE, FLEET, HAND_OVER)
+PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, CHURN, HOSTILE, FLEET, HAND_OVER, ROLLOUT)
 
 Raw = dict[str, Any]
 
@@ -84,6 +85,8 @@ def _measure(parts: list[str], results: Mapping[str, "Result"], *, quick: bool, 
         results["operator"].take(FLEET, partial(_fleet, quick=quick, dpus=dpus))
     if HAND_OVER in parts:
         results["operator"].take(HAND_OVER, partial(_hand_over, quick=quick))
+    if ROLLOUT in parts:
+        results["operator"].take(ROLLOUT, partial(_rollout, quick=quick))
 
 
 def _measure_operator(parts: list[str], result: "Result", *, quick: bool) -> None:
@@ -223,6 +226,12 @@ def _fleet(*, quick: bool, dpus: int | None) -> tuple[Raw, Raw]:
 def _hand_over(*, quick: bool) -> tuple[Raw, Raw]:
     # A server takes several minutes to reboot. A shorter reboot makes the bound harder to meet.
     return hand_over.hand_over(sizes=(5, 20) if quick else (20, 100), reboot_seconds=10 if quick else 60)
+
+
+def _rollout(*, quick: bool) -> tuple[Raw, Raw]:
+    return hand_over.by_operator(
+        size=20 if quick else 100, reboot_seconds=10 if quick else 60, rest_seconds=10 if quick else 45
+    )
 
 
 class Measure(Protocol):

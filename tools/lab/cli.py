@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from tools.lab import breakage
+from tools.lab import breakage, machines
 from tools.lab.cluster.client import ApiError
 from tools.lab.cluster.mco import POOL as POOL_KIND
 from tools.lab.demo_steps import DemoHooks, Steps, start_operator
@@ -20,6 +20,7 @@ from tools.programs import binaries, directories, processes
 from tools.programs.errors import LabError
 
 PROGRAMS = (*binaries.NEEDED, *binaries.ON_DEMAND)
+MOST_HOSTS = 100
 EPILOG = """\
 getting started:
   dpu-lab up                                 start both clusters (15 s; the first run takes minutes to build them)
@@ -68,6 +69,10 @@ def parser() -> argparse.ArgumentParser:
     up.add_argument(
         "--operator", action="store_true", help="also run the operator for the tenant, to try docs/hosts.md"
     )
+    up.add_argument(
+        "--hosts", type=int, choices=range(len(DPUS), MOST_HOSTS + 1), default=len(DPUS), metavar="NUMBER",
+        help=f"how many hosts with a DPU there are, from {len(DPUS)} (the default) to {MOST_HOSTS}",
+    )  # fmt: skip
     up.add_argument("--no-wait", action="store_true", help="do not wait until nodes are Ready and pools Updated")
     up.add_argument(
         "--tenant", type=Path, metavar="DIR", help="load the tenant's objects from this directory of YAML files"
@@ -142,6 +147,8 @@ def up(args: argparse.Namespace) -> int:
     with_hosts = not (args.infra_only or args.tenant)
     if args.operator and not with_hosts:
         raise LabError("--operator needs the lab's own tenant.", "Omit --infra-only and --tenant.")
+    if args.hosts != len(DPUS) and not with_hosts:
+        raise LabError("--hosts needs the lab's own tenant.", "Omit --infra-only and --tenant.")
     stop_leftovers(folder)
     options = {"tenant_folder": args.tenant} if args.tenant else {}
     lab = Lab(folder, with_tenant=not args.infra_only, detach=True, **options)
@@ -152,9 +159,9 @@ def up(args: argparse.Namespace) -> int:
         if not args.infra_only:
             breakage.publish_kubeconfig(lab, lab.credentials.kubeconfig())
         if with_hosts:
-            lab.start_hosts()
+            lab.start_hosts(machines.add(lab, args.hosts), timeout=30 + 5 * args.hosts)
         if args.operator:
-            start_operator(Stage(lab, folder, detach=True), Steps(), DemoHooks())
+            start_operator(Stage(lab, folder, detach=True), Steps(), DemoHooks(args.hosts))
     except BaseException:
         # Ignore a second Ctrl-C, which would leave part of the lab running.
         signal.signal(signal.SIGINT, signal.SIG_IGN)

@@ -62,6 +62,9 @@ class DemoHooks:
     environment: Mapping[str, str] = {}
     """Additional environment variables for the operator."""
 
+    def __init__(self, size: int = len(DPUS)) -> None:
+        self.dpus = [f"dpu-{index}" for index in range(size)]
+
     def installed(self, lab: Lab, steps: Steps) -> None:
         """Called after the clusters are up and before the operator starts."""
 
@@ -70,9 +73,9 @@ class DemoHooks:
 
     def applied(self, lab: Lab, stage: Stage, steps: Steps) -> None:
         """Called after the DPUs have applied the MachineConfig."""
-        report_ready(lab, stage, DPUS)
+        report_ready(lab, stage, self.dpus)
         wait(stage, steps, "HostsConfigured")
-        steps.say(f"HostsConfigured: {len(DPUS)} of {len(DPUS)} DPUs, as their agents report")
+        steps.say(f"HostsConfigured: {len(self.dpus)} of {len(self.dpus)} DPUs, as their agents report")
 
 
 def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
@@ -94,8 +97,9 @@ def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
     steps.say(f"created: OVNKubeConfig {SPACE}/cluster, the only object that a user writes")
     wait(stage, steps, "TenantObjectsSynced")
     steps.say("the tenant's objects are copied to infra")
-    wait(stage, steps, "MachineConfigApplied", timeout=hooks.timeout)
-    steps.say(f"MachineConfigPool {POOL}: {len(DPUS)} of {len(DPUS)} machines run the operator's MachineConfig")
+    size = len(admin.list("v1/Node", labels="network.operator.openshift.io/dpu"))
+    wait(stage, steps, "MachineConfigApplied", timeout=hooks.timeout + size)
+    steps.say(f"MachineConfigPool {POOL}: {size} of {size} machines run the operator's MachineConfig")
     hooks.applied(lab, stage, steps)
 
 

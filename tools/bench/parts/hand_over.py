@@ -1,26 +1,33 @@
-"""Hand-over benchmark: how much `hosts --hand-over --all` adds to the time that the hosts' reboots take."""
+"""Hand-over benchmark: how much the command, and the operator, add to the time that the hosts' reboots take."""
 
 import math
 import subprocess
 import sys
 import time
 from collections import Counter
+from collections.abc import Callable
 from typing import Any
 
 import yaml
 
+from tools import yamlfiles
 from tools.bench import fleet
-from tools.bench.environment import RESOURCE, TENANT, TENANT_NODE, Environment, say
-from tools.bench.figures import ratio
+from tools.bench.environment import RESOURCE, TENANT, Environment, say
+from tools.bench.figures import percentile, ratio
+from tools.bench.parts.sync import LOST
+from tools.bench.sides import CONFIG, Side
 from tools.bench.trail import requests_in_window
-from tools.lab.cluster import kwok, mco
+from tools.lab import machines
+from tools.lab.cluster import mco
 from tools.lab.cluster.client import name_of
-from tools.lab.lab import DPUS, POOL
+from tools.lab.stage import CONFIG as KIND
 from tools.lab.stage import config
-from tools.lab.tenant.credentials import HOSTS
+from tools.programs import directories
 from tools.programs.waiting import eventually
 
 AT_A_TIME = 10
+SETTLE = 15.0
+"""Seconds after a change until the operator counts as at rest."""
 HOSTS_POOL = "dpu-host"
 USER = "dpu-bench-administrator"
 """The user that runs the commands in both clusters, so that the audit logs tell its requests apart."""
@@ -43,6 +50,83 @@ def hand_over(*, sizes: tuple[int, int], reboot_seconds: float) -> tuple[Raw, Ra
     return figures, {str(size): found for size, found in zip(sizes, (small, large), strict=True)}
 
 
+def by_operator(*, size: int, reboot_seconds: float, rest_seconds: float) -> tuple[Raw, Raw]:
+    """Let the operator hand a fleet over, while a second resource copies one change of its tenant each second.
+
+    `_latency` compares the median time of these copies with that at rest before. The requests at rest are counted
+    afterwards, with `spec.hosts` and without it.
+    """
+    with Environment(many_nodes=True) as environment:
+        heartbeats = fleet.Heartbeats(environment, _add_dpus_and_hosts(environment, size))
+        try:
+            _prepare(environment, size, reboot_seconds)
+            raw = _roll_out(environment, size, rest_seconds)
+        finally:
+            heartbeats.stop()
+    raw["forced_seconds"] = _forced(size, reboot_seconds)
+    figures = {
+        "rollout_ratio": ratio(raw["seconds"], raw["forced_seconds"]),
+        "rollout_latency": ratio(raw["copy_ms"]["during"]["p50"], raw["copy_ms"]["at_rest"]["p50"]),
+        "rollout_rest_requests": raw["rest_requests"]["with"] - raw["rest_requests"]["without"],
+    }
+    return figures, raw
+
+
+def _roll_out(environment: Environment, size: int, rest_seconds: float) -> Raw:
+    for item in yamlfiles.everything(directories.REPOSITORY / "charts/gitops/tenant/hosts.yaml"):
+        if name_of(item).startswith("dpu-operator-hosts"):  # the permissions; `_prepare` has applied the settings
+            environment.tenant.admin.apply(item)
+    names = [f"dpu-host-{index}" for index in range(size)]
+    hosts = {"names": names, "maxUnavailable": AT_A_TIME, "verification": "Disabled"}
+
+    def is_rolled_out() -> bool:
+        found = environment.stage.conditions(TENANT, RESOURCE).get("HostsRolledOut", {})
+        if found.get("reason") in ("HostMoveFailed", "HostCheckFailed"):
+            raise RuntimeError(found["message"])
+        return found.get("status") == "True"
+
+    with environment.other_tenants_side() as side:
+        until = time.monotonic() + rest_seconds
+        at_rest = _copy_times(side, lambda: time.monotonic() > until)
+        say(f"hand-over: the operator starts on {size} hosts")
+        began = time.monotonic()
+        environment.admin.patch(KIND, RESOURCE, {"spec": {"hosts": hosts}}, TENANT)
+        during = _copy_times(side, is_rolled_out)
+        seconds = round(time.monotonic() - began, 1)
+    say(f"hand-over: the operator has finished after {seconds} s")
+    with_hosts = _requests_at_rest(environment, rest_seconds)
+    environment.close_idle_connections()
+    environment.admin.patch(KIND, RESOURCE, {"spec": {"hosts": None}}, TENANT)
+    return {
+        "seconds": seconds,
+        "copy_ms": {"at_rest": at_rest, "during": during},
+        "rest_requests": {"with": with_hosts, "without": _requests_at_rest(environment, rest_seconds)},
+    }
+
+
+def _copy_times(side: Side, is_over: Callable[[], bool]) -> Raw:
+    times = []
+    side.wake()
+    while not is_over():
+        change = side.change(CONFIG)
+        times.append(1000 * ((side.seen(CONFIG, change, timeout=LOST) or change.sent + LOST) - change.sent))
+        time.sleep(1)
+    return {f"p{each}": round(percentile(times, each), 1) for each in (50, 99)}
+
+
+def _requests_at_rest(environment: Environment, seconds: float) -> int:
+    """Count the operator's requests to both clusters, except for the renewals of its Lease and watches."""
+    time.sleep(SETTLE)
+    trails, since = environment.trails(), time.time()
+    time.sleep(seconds)
+    found = (each for log, user in trails.values() for each in requests_in_window(log.read(), user, since, time.time()))
+    return sum(each.verb != "watch" and each.resource != "leases" for each in found)
+
+
+def _forced(size: int, reboot_seconds: float) -> float:
+    return (1 + math.ceil((size - 1) / AT_A_TIME)) * reboot_seconds
+
+
 def _measure(size: int, reboot_seconds: float) -> Raw:
     with Environment(many_nodes=True) as environment:
         dpus = _add_dpus_and_hosts(environment, size)
@@ -60,7 +144,7 @@ def _measure(size: int, reboot_seconds: float) -> Raw:
         requests = [each for log, _ in trails.values() for each in requests_in_window(log.read(), USER, since, until)]
     found = {
         "seconds": round(until - since, 1),
-        "forced_seconds": (1 + math.ceil((size - 1) / AT_A_TIME)) * reboot_seconds,
+        "forced_seconds": _forced(size, reboot_seconds),
         "requests_per_host": round(len(requests) / size, 1),
         "requests": dict(Counter(f"{each.verb} {each.resource}" for each in requests).most_common()),
     }
@@ -70,19 +154,9 @@ def _measure(size: int, reboot_seconds: float) -> Raw:
 
 def _add_dpus_and_hosts(environment: Environment, size: int) -> list[str]:
     """Grow the first tenant to `size` configured DPUs, whose hosts are ordinary workers. Return the DPUs."""
-    infra, tenant = environment.admin, environment.tenant.admin
+    infra = environment.admin
     environment.ensure_tenant()
-    done = mco.done(infra.get(mco.POOL, POOL)["spec"]["configuration"]["name"])
-    template, hosts = tenant.get("v1/Node", HOSTS[0]), list(HOSTS)
-    for index in range(len(DPUS), size):
-        hosts.append(f"dpu-host-{index}")
-        fleet.add_host(tenant, template, hosts[-1], index)
-        dpu = kwok.dpu_node(f"dpu-{index}", fleet.address(10, index))
-        dpu["metadata"]["annotations"] |= {TENANT_NODE: hosts[-1]} | done
-        infra.create(dpu)
-    environment.lab.credentials.install(nodes=hosts)
-    dpus = [f"dpu-{index}" for index in range(size)]
-    kwok.wait_nodes_ready(infra, dpus, 120)
+    hosts, dpus = machines.add(environment.lab, size), [f"dpu-{index}" for index in range(size)]
     for node in infra.list("v1/Node"):
         report = fleet.agent_report(node["status"]["nodeInfo"]["bootID"])
         infra.patch("v1/Node", name_of(node), {"metadata": {"annotations": report}})
