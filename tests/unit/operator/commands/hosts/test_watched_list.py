@@ -8,6 +8,7 @@ import pytest
 from dpu_operator.hosts.observe import NODES
 from dpu_operator.hosts.watched_list import WatchedList
 from dpu_operator.kinds import NODE
+from dpu_operator.kube.budget import MIB, TenantBudget
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import name_of
@@ -60,3 +61,24 @@ async def test_named_list_ignores_other_objects():
         server.put(obj(NODE, "c"))
         server.put(obj(NODE, "b"))
         await until_names(watched, ["b"])
+
+
+async def test_stored_objects_count_against_the_budget():
+    server, violations = ApiServer(), []
+    server.budget = TenantBudget(MIB, violations.append)
+
+    def large(name):
+        return obj(NODE, name, spec={"providerID": "x" * (MIB // 2)})
+
+    async with aclosing(WatchedList(server, NODES)) as watched:
+        await until_names(watched, [])
+        for name in ("a", "b"):
+            server.put(large(name))
+            await until_names(watched, [name])
+            server.remove(Ref(NODE, None, name))
+        await until_names(watched, [])
+        assert violations == []
+        server.put(large("c"))
+        server.put(large("d"))
+        with pytest.raises(Unreachable, match="more than 1 MiB of memory, mostly nodes"):
+            await until_names(watched, ["never"])
