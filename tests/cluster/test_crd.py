@@ -288,6 +288,7 @@ def test_kubectl_get_shows_printer_columns(api, created):
         "Tenant version": "4.20.1",
         "Topology": "Interconnect",
         "Degraded": "True",
+        "Hosts": None,
     }
 
 

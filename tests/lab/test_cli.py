@@ -198,6 +198,18 @@ def test_commands_of_hosts_page_work(lab):
     assert lab.remaining_processes() == []
 
 
+@pytest.mark.long
+def test_lab_has_the_requested_number_of_hosts(lab):
+    lab("up --operator --hosts 5")
+    tenant, infra = (f"--{name}-kubeconfig={lab.folder / name / 'admin.kubeconfig'}" for name in ("tenant", "infra"))
+    argv = [sys.executable, "-m", "dpu_operator.cli", "hosts"]
+    for words in (["prepare", "--yes"], ["hand-over", "dpu-host-4", "--yes", "--timeout=2m"], ["list"]):
+        done = subprocess.run([*argv, *words, tenant, infra], capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+    assert done.stderr == "5 hosts: 4 Prepared, 1 Served.\n"
+    lab("down")
+
+
 def check_status(facts):
     assert facts["pool"]["Updated"] == "True"
     for name, cluster in facts["clusters"].items():
