@@ -191,6 +191,71 @@ properties:
           description: recreatePods controls whether pods that lost their network in a reboot of their host's DPU are evicted,
             so that their controllers recreate them. One of Enabled and Disabled; the default is Disabled. The tenant's kubeconfig
             needs the same permissions as for drainHosts.
+        - path: hosts.names
+          displayName: Hosts to hand over
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: names selects at most 1000 of the tenant's Nodes, in addition to those of selector.
+        - path: hosts.selector
+          displayName: Labels of the hosts to hand over
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:selector:core:v1:Node
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: selector selects the tenant's Nodes by their labels. It must not be empty. Every DPU may act as the
+            kubelet of each selected node that a DPU claims, so select only nodes that have one.
+        - path: hosts.takeBack
+          displayName: Hosts to take back
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: takeBack names at most 1000 hosts that get their own network back, which drains and reboots each. It
+            overrides names and selector.
+        - path: hosts.maxUnavailable
+          displayName: Hosts in progress at once
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:number
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: maxUnavailable is how many hosts may be in progress at once after the first, from 1 to 1000. Hosts
+            that a command moves, or that are drained for their DPUs, also count. The default is 1.
+        - path: hosts.verification
+          displayName: Test each host with real traffic
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          - urn:alm:descriptor:com.tectonic.ui:select:Enabled
+          - urn:alm:descriptor:com.tectonic.ui:select:Disabled
+          description: verification is whether each host is tested with real traffic before it is uncordoned. One of Enabled
+            and Disabled; the default is Enabled.
+        - path: hosts.verificationLabels
+          displayName: Labels for the objects of that test
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: verificationLabels are at most 32 labels for the test's objects, if a policy requires them.
+        - path: hosts.allowStranded
+          displayName: Workloads that may be left without a node
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: allowStranded lists at most 1000 workloads that may be left Pending or without a network, each as namespace/kind/name.
+            The item all accepts that for every workload.
+        - path: hosts.timeoutSeconds
+          displayName: Seconds for each host
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:number
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: timeoutSeconds is how long one host may take before the rollout stops, from 1 to 604800. The default
+            is 3600.
+        - path: hosts.paused
+          displayName: Start no further host
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:booleanSwitch
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: paused keeps further hosts from starting. Those under way are finished, because they may have no network.
+            The default is false.
+        - path: hosts.attempt
+          displayName: Increase to resume after a failure
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:number
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: 'attempt resumes a rollout that a failure has stopped: increase it. From 1 to 1000000; the default
+            is 1.'
         statusDescriptors:
         - path: conditions
           displayName: Conditions
