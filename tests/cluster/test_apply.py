@@ -2,9 +2,9 @@
 
 import pytest
 
-from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, SERVICE_ACCOUNT
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.vetting import vet
+from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG, SERVICE_ACCOUNT
 from dpu_operator.model.objects import Ref
 
 

@@ -11,9 +11,9 @@ import pytest
 import yaml
 
 from dpu_operator import cli
-from dpu_operator.kinds import NODE
 from dpu_operator.kube import client
 from dpu_operator.kube.kubeconfig.vetting import vet
+from dpu_operator.model.kinds import NODE
 from tests.cluster import health
 from tests.cluster.test_conditions import report
 from tools.lab.cluster.client import kind_of, name_of, namespace_of

@@ -10,7 +10,7 @@ import datetime as dt
 import pytest
 
 from dpu_operator.model.planned import Condition, Counts, TenantPlan, Truth
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 from dpu_operator.report.status import build_status
 from dpu_shared.host_config import HostConfig
 from tools import yamlfiles

@@ -12,10 +12,10 @@ from dpu_operator.hosts.plan.checks import budgets
 from dpu_operator.hosts.plan.placement import resources
 from dpu_operator.hosts.plan.placement.replicas import Replica
 from dpu_operator.hosts.plan.placement.scheduler import Scheduler
-from dpu_operator.kinds import POD
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.fields import condition
+from dpu_operator.model.kinds import POD
 from dpu_operator.model.objects import ref_of
 from tools.programs.waiting import eventually
 

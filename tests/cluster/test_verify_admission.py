@@ -9,15 +9,17 @@ import pytest_asyncio
 
 from dpu_operator.hosts.verify import admission, plan, traffic
 from dpu_operator.hosts.verify.diagnosis import traffic_lines
-from dpu_operator.kinds import NAMESPACE, POD
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.model.kinds import NAMESPACE, POD
 from dpu_operator.model.objects import ref_of
 from tools.lab.cluster import client
 from tools.programs.waiting import eventually
 
 POLICIES = "admissionregistration.k8s.io/v1"
-LAYOUT = plan.Layout("host", "192.0.2.1", "", "worker", "192.0.2.2", "other", frozenset({"host", "other"}), "ovnkube")
+LAYOUT = plan.Participants(
+    "host", "192.0.2.1", "", "worker", "192.0.2.2", "other", frozenset({"host", "other"}), "ovnkube"
+)
 
 
 def kubelet_status(pod):

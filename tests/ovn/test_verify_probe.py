@@ -16,7 +16,7 @@ from tests.ovn.real.workload import fetch_name
 from tools.programs.waiting import eventually
 
 HOST, WORKER, UNUSED = "192.0.2.31", "192.0.2.21", "192.0.2.99"
-LAYOUT = plan.Layout("host", HOST, "", "worker", WORKER, other_host="", served=frozenset(), image="")
+LAYOUT = plan.Participants("host", HOST, "", "worker", WORKER, other_host="", served=frozenset(), image="")
 
 
 @pytest.fixture

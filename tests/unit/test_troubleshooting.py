@@ -2,7 +2,7 @@
 
 import re
 
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 from tests.unit.docpages import code_spans, page, rows, section
 
 SUMMARY = ("Available", "Progressing", "Degraded")

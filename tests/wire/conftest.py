@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.kube import link as link_module
 from dpu_operator.kube import listwatch
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import Broken, Changed, Listed, ListWatch
+from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import Ref
 from tests.wire.server import TIMEOUT, Server
 from tools.lab.cluster.pki import Authority, Pair

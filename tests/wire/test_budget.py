@@ -7,11 +7,11 @@ from contextlib import aclosing
 import pytest
 import pytest_asyncio
 
-from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.kube import budget
 from dpu_operator.kube.budget import MIB, OverBudget, Share, TenantBudget, estimate_memory
 from dpu_operator.kube.client import Cluster, Unreachable
 from dpu_operator.kube.token_bucket import TokenBucket
+from dpu_operator.model.kinds import CONFIG_MAP
 from tests.wire.server import TIMEOUT, config_map
 from tests.wire.test_client import responding
 

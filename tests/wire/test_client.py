@@ -10,13 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, NODE, SECRET
 from dpu_operator.kube import client as client_module
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.responses import Lines
 from dpu_operator.kube.transport import Transport
+from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, NODE, SECRET
 from dpu_operator.model.objects import Ref
 from tests.wire.conftest import SHORT_TIMEOUT, TOKEN
 from tests.wire.server import config_map, hang, refusing

@@ -10,12 +10,12 @@ import aiohttp
 import pytest
 import pytest_asyncio
 
-from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.kube import token as token_module
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.kube.transport import session_as
+from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import Ref
 from tests.wire.conftest import TOKEN
 from tests.wire.server import hang, refusing

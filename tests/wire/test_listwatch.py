@@ -7,11 +7,11 @@ import time
 
 import pytest
 
-from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.kube import listwatch
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.listwatch import Changed
 from dpu_operator.model.clusters import LinkState, Visibility
+from dpu_operator.model.kinds import CONFIG_MAP
 from tests.wire.conftest import SHORT_TIMEOUT
 from tests.wire.server import bookmark, config_map, hang, refusing
 

@@ -9,11 +9,11 @@ from contextlib import aclosing
 
 import pytest
 
-from dpu_operator.kinds import POD
 from dpu_operator.kube import login, retries
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.kinds import POD
 from dpu_operator.model.objects import Ref
 from dpu_shared.errors import UserError
 from tests.unit.operator.hostile_kubeconfigs import jwt

@@ -4,8 +4,8 @@ import types
 
 import pytest
 
-from dpu_operator.kinds import CLUSTER_VERSION, CONTENT_SOURCES, DIGEST_MIRRORS, IMAGE_CONFIG, TAG_MIRRORS
 from dpu_operator.kube.errors import ApiError
+from dpu_operator.model.kinds import CLUSTER_VERSION, CONTENT_SOURCES, DIGEST_MIRRORS, IMAGE_CONFIG, TAG_MIRRORS
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.registries import CONFIG_NAMESPACE
 from tests.unit.operator.checklist import checklist

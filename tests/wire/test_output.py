@@ -2,10 +2,10 @@
 
 import pytest
 
-from dpu_operator.kinds import POD
 from dpu_operator.kube import output
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.output import OutputLimits
+from dpu_operator.model.kinds import POD
 from dpu_operator.model.objects import Ref
 from tests.wire.conftest import TOKEN
 from tests.wire.server import refusing

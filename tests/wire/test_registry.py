@@ -11,11 +11,11 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from dpu_operator.image_references import Lookup
 from dpu_operator.kube.proxies import read_proxies
+from dpu_operator.model.image_references import Lookup
 from dpu_operator.plan.ovnkube.image import choose, lookups_for
 from dpu_operator.plan.tenant.topology import detect
-from dpu_operator.registry.access.sources import Sources, build_sources
+from dpu_operator.registry.access.sources import RegistrySettings, build_sources
 from dpu_operator.registry.lookup import current_digest, look_up
 from dpu_operator.registry.resolver import Resolver
 from dpu_operator.registry.transport import RegistryTransport
@@ -70,7 +70,7 @@ async def transport() -> AsyncIterator[RegistryTransport]:
 
 def trusting(
     registry: Registry, authority: Authority, *, user: str = USER, password: str = PASSWORD, **more: Any
-) -> Sources:
+) -> RegistrySettings:
     """Return the settings of a cluster that has credentials for this registry and trusts its CA."""
     return build_sources(
         pull_secret({registry.host: (user, password)}),
@@ -91,7 +91,7 @@ def unused_address() -> str:
 
 
 async def look_up_image(
-    transport: RegistryTransport, text: str, sources: Sources | None = None, *, release: bool = False
+    transport: RegistryTransport, text: str, sources: RegistrySettings | None = None, *, release: bool = False
 ) -> Lookup:
     return await look_up(text, release=release, transport=transport, sources=sources or build_sources())
 
@@ -333,7 +333,7 @@ async def test_disconnected_site_finds_the_image_via_mirrors(registry: Registry)
     ]
     changed = asyncio.Event()
 
-    async def sources() -> Sources:
+    async def sources() -> RegistrySettings:
         return build_sources(mirror_sets=sets)
 
     resolver = Resolver(sources, lambda _: changed.set(), environ={})

@@ -8,8 +8,8 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.kube.proxies import read_proxies
+from dpu_operator.model.image_references import Lookup, LookupNeeded
 from dpu_operator.registry import client, release
 from dpu_operator.registry.access.sources import build_sources
 from dpu_operator.registry.lookup import look_up

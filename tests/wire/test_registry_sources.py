@@ -3,9 +3,9 @@
 import base64
 import json
 
-from dpu_operator import image_references
+from dpu_operator.model import image_references
 from dpu_operator.observe.registries import registry_sources
-from dpu_operator.registry.access.logins import Login
+from dpu_operator.registry.access.logins import RegistryLogin
 from tests.wire.conftest import SHORT_TIMEOUT
 from tests.wire.server import hang, refusing
 from tools.images.registry_server import pull_secret
@@ -61,7 +61,7 @@ async def test_pull_secret_mirrors_and_cas_are_read(cluster, server):
     assert [request.path for request in server.requests] == PATHS
     one = image_references.parse(f"quay.io/a/x@{DIGEST}")
     assert one is not None
-    assert sources.logins.of(one) == Login("me", "word")
+    assert sources.logins.of(one) == RegistryLogin("me", "word")
     assert set(sources.mirrors.sources) == {"quay.io/a", "quay.io/b", "quay.io/c"}
     assert (sources.authorities, sources.remarks) == ({"m.example:5000": "PEM"}, ())
     assert sources.trusted == "PROXY\nSITE"

@@ -9,10 +9,10 @@ import aiohttp
 import pytest
 import pytest_asyncio
 
-from dpu_operator import metrics_server
+from dpu_operator.controller import metrics_server
+from dpu_operator.controller.metrics_server import Endpoint, Settings
 from dpu_operator.kube import callers
 from dpu_operator.kube.callers import Callers
-from dpu_operator.metrics_server import Endpoint, Settings
 from tests.wire.server import TIMEOUT
 from tools.programs.ports import free_port
 from tools.programs.waiting import until

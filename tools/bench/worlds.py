@@ -10,9 +10,9 @@ from pathlib import Path
 
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder
-from dpu_operator.kinds import DAEMON_SET, SECRET, Obj, kind_of
 from dpu_operator.model.clusters import DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import DAEMON_SET, SECRET, Obj, kind_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan import plan

@@ -5,8 +5,8 @@ import dataclasses
 import logging
 from collections.abc import Callable
 
-from dpu_operator.kinds import DAEMON_SET, DISRUPTION_BUDGET, MACHINE_CONFIG, REPLICA_SET, SECRET, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.model.kinds import DAEMON_SET, DISRUPTION_BUDGET, MACHINE_CONFIG, REPLICA_SET, SECRET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Step
 
@@ -19,7 +19,7 @@ _DEPENDENT_KINDS = (DAEMON_SET, MACHINE_CONFIG, DISRUPTION_BUDGET, REPLICA_SET)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Failure:
+class FailedStep:
     """A step that failed, or timed out with an unknown result. The next observation shows which."""
 
     step: Step
@@ -55,7 +55,7 @@ class Executor:
         self._outdated = outdated
         self._slots = asyncio.Semaphore(WRITES_AT_ONCE)
 
-    async def execute(self, steps: tuple[Step, ...]) -> tuple[Failure, ...]:
+    async def execute(self, steps: tuple[Step, ...]) -> tuple[FailedStep, ...]:
         """Execute the steps of one plan. Independent steps run concurrently."""
         inputs = [step for step in steps if step.ref.kind not in _DEPENDENT_KINDS]
         dependents = [step for step in steps if step.ref.kind in _DEPENDENT_KINDS]
@@ -64,7 +64,7 @@ class Executor:
                 return failures
         return ()
 
-    async def _execute_step(self, step: Step) -> Failure | None:
+    async def _execute_step(self, step: Step) -> FailedStep | None:
         async with self._slots:
             if self._outdated(step):
                 return None
@@ -75,8 +75,8 @@ class Executor:
                     await _delete(step.ref, step.uid, self._cluster)
                     self._wrote(step.ref, None)
             except ClusterError as error:
-                logger.warning("%s", Failure(step, error).message)
-                return Failure(step, error)
+                logger.warning("%s", FailedStep(step, error).message)
+                return FailedStep(step, error)
         logger.info("%s: %s", step.ref, step.why)
         return None
 

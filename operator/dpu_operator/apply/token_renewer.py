@@ -11,13 +11,13 @@ import datetime as dt
 import logging
 from collections.abc import Callable, Mapping, Sequence
 
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.certificates import checked_token, token_claims
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import RENEWAL_ANNOTATION, Ref, ref_of
 from dpu_operator.model.planned import Renewal
 from dpu_operator.observe.credentials import KEY

@@ -5,11 +5,11 @@ import datetime as dt
 
 from dpu_operator.hosts.model import Inventory, Readiness
 from dpu_operator.hosts.plan.state import HostState
-from dpu_operator.kinds import NAMESPACE, NETWORK_ATTACHMENT, NETWORK_STATE, NODE, SECRET
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, Visibility
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import NAMESPACE, NETWORK_ATTACHMENT, NETWORK_STATE, NODE, SECRET
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import credentials, networks, once, snapshot
 from dpu_operator.observe.watches import dpu_permissions

@@ -6,7 +6,12 @@ from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan.placement.replicas import CONTROLLERS, NAMESPACE_SELECTORS
 from dpu_operator.hosts.plan.virtual_functions import NETWORK
 from dpu_operator.hosts.watched_list import WatchedList
-from dpu_operator.kinds import (
+from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.concurrency import map_concurrently
+from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.clusters import Visibility
+from dpu_operator.model.fields import full_name, list_at, map_at
+from dpu_operator.model.kinds import (
     DISRUPTION_BUDGET,
     NAMESPACE,
     NETWORK_ATTACHMENT,
@@ -17,11 +22,6 @@ from dpu_operator.kinds import (
     Kind,
     Obj,
 )
-from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.concurrency import map_concurrently
-from dpu_operator.kube.user_errors import user_errors
-from dpu_operator.model.clusters import Visibility
-from dpu_operator.model.fields import full_name, list_at, map_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import networks
 from dpu_operator.plan.maintenance.pods import MIRROR_ANNOTATION

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Kind, Obj
 from dpu_operator.model.clusters import TenantCluster
+from dpu_operator.model.kinds import Kind, Obj
 from dpu_operator.model.objects import Ref
 
 

@@ -5,8 +5,8 @@ from contextlib import asynccontextmanager
 from typing import TypeVar
 
 from dpu_operator.hosts.plan.steps import Wait
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.client import Cluster
+from dpu_operator.model.kinds import Obj
 
 Result = TypeVar("Result")
 

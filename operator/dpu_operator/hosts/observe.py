@@ -6,7 +6,11 @@ from collections.abc import Iterable, Mapping
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, HOSTS_REF, POOL_REF, SINGLE
 from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL
-from dpu_operator.kinds import (
+from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.concurrency import map_concurrently
+from dpu_operator.model.clusters import Credential, LinkState, TenantKey, TenantLink, Visibility
+from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import (
     INFRASTRUCTURE,
     MACHINE_CONFIG_POOL,
     MACHINE_OS_BUILD,
@@ -18,10 +22,6 @@ from dpu_operator.kinds import (
     SRIOV_NODE_STATE,
     SRIOV_POLICY,
 )
-from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.concurrency import map_concurrently
-from dpu_operator.model.clusters import Credential, LinkState, TenantKey, TenantLink, Visibility
-from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import clusters, once
 from dpu_operator.observe.bluefield_cards import card_state

@@ -21,13 +21,13 @@ from dpu_operator.hosts.plan.state import HostState, ServingDpu
 from dpu_operator.hosts.verify.diagnosis import Line
 from dpu_operator.hosts.verify.verifier import Verifier
 from dpu_operator.hosts.watched_list import WatchedList
-from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OVN_KUBE_CONFIG, POD, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import map_at, name_of, text_at
+from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OVN_KUBE_CONFIG, POD, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import clusters, once, snapshot
 from dpu_operator.observe.clusters import Listing

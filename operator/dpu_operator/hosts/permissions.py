@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from dpu_operator import kinds
 from dpu_operator.hosts import inventory
 from dpu_operator.hosts.observe import HOST_OBJECTS
 from dpu_operator.hosts.plan.admission import ROLE_REF
 from dpu_operator.hosts.plan.names import HOSTS_REF
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
+from dpu_operator.model import kinds
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 
 _WATCH = ("list", "watch")

@@ -14,7 +14,7 @@ from dpu_operator.hosts.plan.checks.placement import Placement
 from dpu_operator.hosts.plan.checks.result import Result
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.steps import Wait
-from dpu_operator.hosts.transition import ERROR, TIMED_OUT, Failure, Status, Transition
+from dpu_operator.hosts.transition import ERROR, TIMED_OUT, HostFailure, Status, Transition
 from dpu_operator.hosts.verification import Verifications
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import ClusterUnreachableError, LoginError
@@ -143,7 +143,7 @@ class Rollout:
         except ClusterUnreachableError as error:
             transition.lines = _waiting_for_server(error)
         except UserError as error:
-            transition.fail(Failure(ERROR, (f"error: {error.message}", error.hint), cause=(error.message,)))
+            transition.fail(HostFailure(ERROR, (f"error: {error.message}", error.hint), cause=(error.message,)))
         self.first_failure = self.first_failure or transition.failure
 
     async def _start(self, transition: Transition, clusters: Observer, seen: Observation) -> bool:
@@ -187,7 +187,7 @@ class Rollout:
     def _expire(self) -> None:
         for each in self._timed():
             if self._time_left(each) <= 0:
-                each.fail(Failure(TIMED_OUT, (" ".join([f"Timed out after {self._timeout:g} s.", *each.lines]),)))
+                each.fail(HostFailure(TIMED_OUT, (" ".join([f"Timed out after {self._timeout:g} s.", *each.lines]),)))
                 self.first_failure = self.first_failure or each.failure
 
 

@@ -6,7 +6,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 
-from dpu_operator.apply.drains import others_cordoned
+from dpu_operator.apply.drain_worker import others_cordoned
 from dpu_operator.hosts import permissions
 from dpu_operator.hosts.mover import Mover, Result
 from dpu_operator.hosts.observer import Observer
@@ -18,11 +18,11 @@ from dpu_operator.hosts.plan.steps import Wait
 from dpu_operator.hosts.plan.survey import Direction, Rules
 from dpu_operator.hosts.rollout import Rollout
 from dpu_operator.hosts.transition import Transition, check_all
-from dpu_operator.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.observe import once
 from dpu_operator.observe.scope import tenant_node

@@ -23,13 +23,13 @@ from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import replacements
 from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Action, Phase, Verify, Wait, pod_name, remaining
-from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.nodes.host_label import EVICTED, MOVED_BY, Progress, is_in_transition
+from dpu_operator.plan.nodes.host_label import EVICTED, MOVED_BY, HostProgress, is_in_transition
 from dpu_shared.errors import UserError
 
 ERROR, REJECTED, TIMED_OUT, INTERRUPTED = 1, 3, 4, 130
@@ -50,7 +50,7 @@ class Status(enum.StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class HostFailure:
     """Why the command has given up on a host."""
 
     code: int
@@ -89,7 +89,7 @@ class Transition:
         self.status = Status.NOT_STARTED
         self.lines: Sequence[str] = ()
         """What it is doing or waiting for, and its result once it has finished."""
-        self.failure: Failure | None = None
+        self.failure: HostFailure | None = None
         self.checks: list[Check] = []
         self.warnings: list[str] = []
         """Shown with its result."""
@@ -97,7 +97,9 @@ class Transition:
         self._retry_at = 0.0
         """The monotonic time before which no eviction is repeated, because of a Retry-After."""
         self._own_progress = (
-            (Progress.HANDING_OVER, Progress.HANDED_OVER) if seen.infra else (Progress.TAKING_BACK, Progress.TAKEN_BACK)
+            (HostProgress.HANDING_OVER, HostProgress.HANDED_OVER)
+            if seen.infra
+            else (HostProgress.TAKING_BACK, HostProgress.TAKEN_BACK)
         )
         self.plan(seen)
         self._initial_progress: str | None = self.host.progress
@@ -152,14 +154,14 @@ class Transition:
             checks = partial(preflight.before_hand_over, self.host, dpu, seen.plan, readiness, placement)
             self.checks = await self.mover.compute(checks)
         if failures := self.messages(Result.FAILED):
-            self.fail(Failure(REJECTED, failures, by_check=True))
+            self.fail(HostFailure(REJECTED, failures, by_check=True))
 
     async def advance(self, api: Cluster) -> None:
         """Carry out the next step, if one remains."""
         if self.host.progress in self._own_progress:
             self._initial_progress = None
         elif self.host.progress != self._initial_progress:
-            self.fail(Failure(REJECTED, ("Another command has reversed the direction, so this one stops.",)))
+            self.fail(HostFailure(REJECTED, ("Another command has reversed the direction, so this one stops.",)))
             return
         step = self.phases[0].step if self.phases else None
         if self.is_under_way and self._claim and not (isinstance(step, Action) and step.patch and not step.evict):
@@ -206,7 +208,7 @@ class Transition:
         if time.monotonic() >= self._replacement_deadline:
             lines = [f"{name} lacks a replica after its eviction. {detail}" for name, detail in details.items()]
             advice = f"Fix the cause and run this again, or add --allow-stranded {' '.join(map(quoted, pending))}."
-            self.fail(Failure(REJECTED, (*lines, advice), cause=tuple(lines)))
+            self.fail(HostFailure(REJECTED, (*lines, advice), cause=tuple(lines)))
         return False
 
     def finish(self, seen: Observation) -> None:
@@ -217,7 +219,7 @@ class Transition:
             result += f" It is still cordoned; {uncordon} in the tenant makes it schedulable."
         self.status, self.lines = Status.DONE, [*self.warnings, result]
 
-    def fail(self, failure: Failure) -> None:
+    def fail(self, failure: HostFailure) -> None:
         self.status, self.failure, self.lines = Status.FAILED, failure, failure.lines
 
     async def _execute(self, api: Cluster, action: Action) -> None:

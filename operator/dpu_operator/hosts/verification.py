@@ -7,10 +7,10 @@ from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import hand_over
 from dpu_operator.hosts.plan.names import UNVERIFIED
 from dpu_operator.hosts.plan.observation import Observation
-from dpu_operator.hosts.transition import ERROR, REJECTED, Failure, Transition, patch_node
+from dpu_operator.hosts.transition import ERROR, REJECTED, HostFailure, Transition, patch_node
 from dpu_operator.hosts.verify.diagnosis import Line, Outcome
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.user_errors import ClusterUnreachableError, user_errors
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.nodes.host_label import FAILED_CHECKS
 from dpu_shared.errors import UserError
 
@@ -49,12 +49,12 @@ class Verifications:
             del self._tasks[transition.name]
             raise
         except UserError as error:
-            failure = Failure(ERROR, (f"error: {error.message}", error.hint, _ADVICE), cause=(error.message,))
+            failure = HostFailure(ERROR, (f"error: {error.message}", error.hint, _ADVICE), cause=(error.message,))
             await _fail(clusters, transition, "it could not run", failure)
             return
         if checks := ", ".join(line.check for line in lines if line.outcome is Outcome.FAILED):
             cause = tuple(_messages(lines, Outcome.FAILED))
-            await _fail(clusters, transition, checks, Failure(REJECTED, (*cause, _ADVICE), cause=cause))
+            await _fail(clusters, transition, checks, HostFailure(REJECTED, (*cause, _ADVICE), cause=cause))
             return
         transition.warnings = _messages(lines, Outcome.WARNING)
         await _patch(clusters, transition, {"metadata": {"annotations": {UNVERIFIED: None, FAILED_CHECKS: None}}})
@@ -66,7 +66,7 @@ class Verifications:
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
 
 
-async def _fail(clusters: Observer, transition: Transition, checks: str, failure: Failure) -> None:
+async def _fail(clusters: Observer, transition: Transition, checks: str, failure: HostFailure) -> None:
     """Fail a transition once its Node shows that. After a conflict, the next poll tries again."""
     if await _patch(clusters, transition, hand_over.failure_record(transition.host, checks)):
         transition.fail(failure)

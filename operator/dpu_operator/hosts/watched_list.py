@@ -4,13 +4,13 @@ import asyncio
 from collections.abc import Callable
 from contextlib import aclosing, suppress
 
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.budget import Share, estimate_memory
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.listwatch import SILENCE, WATCH_SECONDS
-from dpu_operator.kube.stream import Stream
+from dpu_operator.kube.responses import Stream
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import full_name
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing
 

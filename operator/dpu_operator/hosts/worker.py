@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
 
-from dpu_operator.apply.drains import Turns
+from dpu_operator.apply.drain_worker import DrainSlots
 from dpu_operator.hosts import session
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import agenda, survey
@@ -24,10 +24,10 @@ from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.survey import Direction
 from dpu_operator.hosts.session import OperatorMover, OperatorsInfra
 from dpu_operator.hosts.transition import TIMED_OUT, Status, Transition
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, HostsReport, Truth
 from dpu_operator.plan.cluster_identity import verified
 from dpu_operator.plan.delivery.conflict import conflict
@@ -41,10 +41,10 @@ MESSAGE_INTERVAL = 2.0
 """The least seconds between two updates of the hosts' messages, each of which writes the status."""
 
 
-class Shared(Protocol):
+class WorkerContext(Protocol):
     """The state that the controller shares with the workers of all resources."""
 
-    drain_slots: Turns
+    drain_slots: DrainSlots
 
     def tenant_client(
         self, access: Access, on_over_budget: Callable[[str], None] = ..., *, manager: str = ...
@@ -73,7 +73,7 @@ class _Lane:
 class HostsWorker:
     """Runs the sessions of one resource, and calls `on_change` when there is something new to report or to start."""
 
-    def __init__(self, controller: Shared, infra: OperatorsInfra, *, on_change: Callable[[], None]) -> None:
+    def __init__(self, controller: WorkerContext, infra: OperatorsInfra, *, on_change: Callable[[], None]) -> None:
         self._controller = controller
         self._infra = infra
         self._on_change = on_change

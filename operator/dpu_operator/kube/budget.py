@@ -10,9 +10,9 @@ import sys
 from collections.abc import Callable
 from typing import NoReturn
 
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.token_bucket import TokenBucket
+from dpu_operator.model.kinds import Obj
 
 MIB = 1024 * 1024
 

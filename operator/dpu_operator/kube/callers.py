@@ -6,10 +6,10 @@ import hashlib
 import logging
 from collections import OrderedDict
 
-from dpu_operator.kinds import SUBJECT_ACCESS_REVIEW, TOKEN_REVIEW, Kind, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, ClusterError
+from dpu_operator.model.kinds import SUBJECT_ACCESS_REVIEW, TOKEN_REVIEW, Kind, Obj
 
 logger = logging.getLogger(__name__)
 
@@ -21,7 +21,7 @@ AT_ONCE = 4
 """Maximum number of concurrent reviews."""
 
 
-class Verdict(enum.IntEnum):
+class CallerVerdict(enum.IntEnum):
     """The result of a check, as an HTTP status."""
 
     ALLOWED = 200
@@ -43,19 +43,19 @@ class Callers:
         self._cluster = Cluster(access)
         self._path = path
         self._slots = asyncio.Semaphore(AT_ONCE)
-        self._cache: OrderedDict[bytes, tuple[Verdict, float]] = OrderedDict()
+        self._cache: OrderedDict[bytes, tuple[CallerVerdict, float]] = OrderedDict()
         self._failing = False
 
     async def close(self) -> None:
         await self._cluster.close()
 
-    async def check(self, token: str) -> Verdict:
+    async def check(self, token: str) -> CallerVerdict:
         """Return whether the bearer of this token may read the path."""
         if not token.isascii():
-            return Verdict.UNAUTHENTICATED  # not a valid token, and it may not be encodable as JSON
+            return CallerVerdict.UNAUTHENTICATED  # not a valid token, and it may not be encodable as JSON
         key = hashlib.sha256(token.encode()).digest()  # a token itself is never kept
         now = asyncio.get_running_loop().time()
-        verdict, until = self._cache.get(key, (Verdict.UNKNOWN, 0.0))
+        verdict, until = self._cache.get(key, (CallerVerdict.UNKNOWN, 0.0))
         if until > now:
             return verdict
         try:
@@ -63,17 +63,17 @@ class Callers:
                 verdict = await self._authorize(token)
         except ClusterError as error:
             self._log_failure(error)
-            return Verdict.UNKNOWN
+            return CallerVerdict.UNKNOWN
         self._failing = False
         self._cache[key] = verdict, now + LIFE
         while len(self._cache) > REMEMBERED:
             self._cache.popitem(last=False)
         return verdict
 
-    async def _authorize(self, token: str) -> Verdict:
+    async def _authorize(self, token: str) -> CallerVerdict:
         authentication = await self._review(TOKEN_REVIEW, {"token": token})
         if authentication.get("authenticated") is not True:
-            return Verdict.UNAUTHENTICATED
+            return CallerVerdict.UNAUTHENTICATED
         user = authentication.get("user") or {}
         subject = {
             "user": user.get("username"),
@@ -81,7 +81,7 @@ class Callers:
         }
         wanted = {"nonResourceAttributes": {"path": self._path, "verb": "get"}}
         allowed = (await self._review(SUBJECT_ACCESS_REVIEW, subject | wanted)).get("allowed")
-        return Verdict.ALLOWED if allowed is True else Verdict.FORBIDDEN
+        return CallerVerdict.ALLOWED if allowed is True else CallerVerdict.FORBIDDEN
 
     async def _review(self, kind: Kind, spec: Obj) -> Obj:
         response = await self._cluster.create(

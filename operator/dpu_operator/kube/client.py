@@ -18,7 +18,6 @@ import aiohttp
 from multidict import CIMultiDict
 from yarl import URL
 
-from dpu_operator.kinds import SELF_SUBJECT_ACCESS_REVIEW, SUBJECT_ACCESS_REVIEW, Kind, Obj
 from dpu_operator.kube import budget as budgets
 from dpu_operator.kube import paths
 from dpu_operator.kube.access import Access
@@ -27,6 +26,7 @@ from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.kube.responses import (
     KEY_SET,
     Response,
+    Stream,
     failed,
     list_parts,
     parse_retry_after,
@@ -34,10 +34,10 @@ from dpu_operator.kube.responses import (
     without_managed_fields,
 )
 from dpu_operator.kube.retries import send_logged_in, send_with_retries
-from dpu_operator.kube.stream import Stream
 from dpu_operator.kube.token import BearerToken
 from dpu_operator.kube.transport import HTTP_ERRORS, Transport, describe_error, read_body
 from dpu_operator.model.fields import list_at, text_at
+from dpu_operator.model.kinds import SELF_SUBJECT_ACCESS_REVIEW, SUBJECT_ACCESS_REVIEW, Kind, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, Ref
 
 __all__ = ["ApiError", "Cluster", "ClusterError", "Unreachable"]

@@ -14,11 +14,11 @@ import time
 from dataclasses import dataclass
 from typing import Self
 
-from dpu_operator.kinds import LEASE, POD, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.own_cluster import SERVICE_ACCOUNT_FOLDER
 from dpu_operator.model.fields import condition, text_at
+from dpu_operator.model.kinds import LEASE, POD, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, Ref
 
 logger = logging.getLogger(__name__)

@@ -17,13 +17,13 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import NoReturn
 
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import Debouncer, RateLimiter
 from dpu_operator.kube.errors import ApiError, ClusterError, StreamCut, Unreachable
 from dpu_operator.kube.link import LinkGate
-from dpu_operator.kube.stream import Stream
+from dpu_operator.kube.responses import Stream
 from dpu_operator.model.clusters import LinkState, Visibility
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 
 WATCH_SECONDS = 1800

@@ -22,7 +22,7 @@ FAILURE_DELAY = 5.0
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Credential:
+class LoginCredential:
     """A token, a client certificate, or both."""
 
     auth_scheme: str
@@ -41,7 +41,7 @@ class Login:
 
     """
 
-    def __init__(self, credential: Credential, load: Callable[[], Credential]) -> None:
+    def __init__(self, credential: LoginCredential, load: Callable[[], LoginCredential]) -> None:
         self.credential = credential
         self.problem = ""
         """Why the last renewal has not succeeded, or an empty string."""
@@ -49,13 +49,13 @@ class Login:
         self._renewal: Future[None] | None = None
         self._deadline = self._retry_at = float("-inf")
 
-    async def current(self) -> Credential:
+    async def current(self) -> LoginCredential:
         """Return the credential, renewed first if it has expired. If that fails, the server decides on the old one."""
         if self.credential.expires and self.credential.expires <= dt.datetime.now(dt.UTC):
             await self.renew(self.credential)
         return self.credential
 
-    async def renew(self, old: Credential) -> bool:
+    async def renew(self, old: LoginCredential) -> bool:
         """Replace a credential, unless another request already has. Return whether there is a different one now."""
         if self.credential is old and time.monotonic() >= self._retry_at:
             if self._renewal is None or self._renewal.done():

@@ -8,10 +8,10 @@ from urllib.parse import quote, urlencode
 
 import aiohttp
 
-from dpu_operator.kinds import NODE
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ClusterError, Unreachable
 from dpu_operator.kube.transport import HTTP_ERRORS, describe_error
+from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 
 LINE = 100

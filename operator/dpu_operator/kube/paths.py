@@ -3,7 +3,7 @@
 from functools import lru_cache
 from urllib.parse import quote
 
-from dpu_operator.kinds import Kind
+from dpu_operator.model.kinds import Kind
 
 
 def selection(name: str | None, label_selector: str | None, on_node: str | None) -> str:

@@ -4,9 +4,9 @@ import asyncio
 from dataclasses import dataclass
 from typing import Any, Self
 
-from dpu_operator.kinds import SELF_SUBJECT_RULES_REVIEW
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError
+from dpu_operator.model.kinds import SELF_SUBJECT_RULES_REVIEW
 from dpu_operator.model.objects import Ref
 
 _NOWHERE = "*"

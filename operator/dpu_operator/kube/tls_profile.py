@@ -2,7 +2,7 @@
 
 import ssl
 
-from dpu_operator.kinds import Obj
+from dpu_operator.model.kinds import Obj
 
 CIPHERS = {
     "Old": "ECDHE+AESGCM:ECDHE+CHACHA20:ECDHE+AES:kRSA+AES:!AESCCM",

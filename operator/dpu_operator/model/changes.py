@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from dpu_operator.kinds import Obj
+from dpu_operator.model.kinds import Obj
 
 
 class Change(NamedTuple):

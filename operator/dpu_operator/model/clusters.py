@@ -5,8 +5,9 @@ import enum
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from dpu_operator.image_references import Lookup
-from dpu_operator.kinds import (
+from dpu_operator.model.fields import list_at
+from dpu_operator.model.image_references import Lookup
+from dpu_operator.model.kinds import (
     CLUSTER_VERSION,
     CONFIG_MAP,
     DAEMON_SET,
@@ -18,7 +19,6 @@ from dpu_operator.kinds import (
     Kind,
     Obj,
 )
-from dpu_operator.model.fields import list_at
 from dpu_operator.model.objects import Ref
 
 

@@ -4,7 +4,7 @@ import datetime as dt
 from collections.abc import Mapping
 from typing import Any
 
-from dpu_operator.kinds import Obj
+from dpu_operator.model.kinds import Obj
 from dpu_shared.node_report import YEAR_RANGE
 
 

@@ -5,7 +5,7 @@ import enum
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from dpu_operator.reasons import Course, Reason
+from dpu_operator.model.reasons import Course, Reason
 
 
 class State(enum.StrEnum):

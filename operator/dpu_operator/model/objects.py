@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Kind, Obj, kind_of
 from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.kinds import Kind, Obj, kind_of
 
 FIELD_MANAGER = "dpu-network-operator"
 """The field manager of every server-side apply, and the value of the managed-by label."""

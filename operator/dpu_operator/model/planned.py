@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Self
 
-from dpu_operator.image_references import LookupNeeded
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import RequiredPermissions, TenantKey
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.image_references import LookupNeeded
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
-from dpu_operator.reasons import Reason, known_reason
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_shared.safe_text import bounded
 from dpu_shared.steps import Disruption
 

@@ -3,8 +3,8 @@
 import re
 from collections.abc import Mapping
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 
 _INTEGER = re.compile(r"[+-]?[0-9]{1,18}")
 

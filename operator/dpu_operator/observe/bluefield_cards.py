@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
 
 

@@ -5,7 +5,9 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import NamedTuple
 
-from dpu_operator.kinds import (
+from dpu_operator.model.clusters import Credential, InfraCluster, Seen, TenantCluster, TenantKey, TenantLink, Visibility
+from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import (
     CONFIG_MAP,
     DAEMON_SET,
     MACHINE_CONFIG,
@@ -18,8 +20,6 @@ from dpu_operator.kinds import (
     Kind,
     Obj,
 )
-from dpu_operator.model.clusters import Credential, InfraCluster, Seen, TenantCluster, TenantKey, TenantLink, Visibility
-from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import scope
 from dpu_operator.observe.bluefield_cards import card_macs

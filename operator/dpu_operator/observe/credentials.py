@@ -4,11 +4,11 @@ import base64
 import dataclasses
 import re
 
-from dpu_operator.kinds import SERVICE_ACCOUNT
 from dpu_operator.kube.kubeconfig.certificates import token_claims
 from dpu_operator.kube.kubeconfig.vetting import Access, vet
 from dpu_operator.model.clusters import Credential, Seen, Visibility
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import SERVICE_ACCOUNT
 from dpu_operator.model.objects import RENEWAL_ANNOTATION, Ref
 from dpu_operator.model.shell import quoted
 from dpu_shared.errors import UserError

@@ -7,10 +7,10 @@ import dataclasses
 import json
 from collections.abc import Callable, Iterable
 
-from dpu_operator.kinds import NAMESPACE, NETWORK_ATTACHMENT, Kind, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.model.clusters import OvnNetwork, TenantCluster
 from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.kinds import NAMESPACE, NETWORK_ATTACHMENT, Kind, Obj
 from dpu_operator.model.objects import RESOURCE_ANNOTATION
 
 MULTICAST_ANNOTATION = "k8s.ovn.org/multicast-enabled"

@@ -1,8 +1,8 @@
 """Reads objects without a watch. A missing object or type is a result, not an error."""
 
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.clusters import Seen, Visibility
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing
 

@@ -1,12 +1,12 @@
 """Reads the infra cluster's registry settings: pull secret, mirrors and certificate authorities."""
 
-from dpu_operator.kinds import CONFIG_MAP, IMAGE_CONFIG, MACHINE_CONFIG, PROXY, SECRET, Kind, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, ClusterError
 from dpu_operator.model.fields import map_at, text_at
+from dpu_operator.model.kinds import CONFIG_MAP, IMAGE_CONFIG, MACHINE_CONFIG, PROXY, SECRET, Kind, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import MIRROR_KINDS
-from dpu_operator.registry.access.sources import Sources, build_sources
+from dpu_operator.registry.access.sources import RegistrySettings, build_sources
 
 CONFIG_NAMESPACE = "openshift-config"
 PULL_SECRET = Ref(SECRET, CONFIG_NAMESPACE, "pull-secret")
@@ -20,7 +20,7 @@ The machine-config-operator makes every node trust these and the cluster proxy's
 
 async def registry_sources(
     cluster: Cluster, delivery: Kind = MACHINE_CONFIG, *, reader: str = "the operator"
-) -> Sources:
+) -> RegistrySettings:
     """Read infra's pull secret, mirror sets and certificate authorities.
 
     They are not watched, because they only matter during an image lookup. Anything unreadable is skipped, and mentioned
@@ -33,7 +33,7 @@ async def registry_sources(
 
     """
     if delivery != MACHINE_CONFIG:
-        return Sources()
+        return RegistrySettings()
     reading = _Reader(cluster, reader)
     pull_secret = await reading.one(PULL_SECRET)
     mirrors = [obj for kind in MIRROR_KINDS for obj in await reading.all(kind)]

@@ -2,7 +2,9 @@
 
 import re
 
-from dpu_operator.kinds import (
+from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.fields import dig, list_at, map_at, parse_time, text_at
+from dpu_operator.model.kinds import (
     CONFIG_MAP,
     CONTENT_SOURCES,
     DAEMON_SET,
@@ -15,8 +17,6 @@ from dpu_operator.kinds import (
     TAG_MIRRORS,
     Obj,
 )
-from dpu_operator.model.clusters import TenantKey
-from dpu_operator.model.fields import dig, list_at, map_at, parse_time, text_at
 from dpu_operator.model.objects import OWNER_ANNOTATION
 from dpu_operator.plan.delivery.pool_state import CURRENT_CONFIG
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal

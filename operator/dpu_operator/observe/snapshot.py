@@ -5,19 +5,6 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from dpu_operator.kinds import (
-    CONFIG_MAP,
-    DAEMON_SET,
-    MACHINE_CONFIG,
-    MACHINE_CONFIG_POOL,
-    NAMESPACE,
-    NODE,
-    OVN_KUBE_CONFIG,
-    POD,
-    SRIOV_NODE_STATE,
-    Kind,
-    Obj,
-)
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import AT_ONCE, map_concurrently
 from dpu_operator.kube.leader import PLACE, Process, Times
@@ -31,6 +18,19 @@ from dpu_operator.model.clusters import (
     Visibility,
 )
 from dpu_operator.model.fields import list_at, text_at
+from dpu_operator.model.kinds import (
+    CONFIG_MAP,
+    DAEMON_SET,
+    MACHINE_CONFIG,
+    MACHINE_CONFIG_POOL,
+    NAMESPACE,
+    NODE,
+    OVN_KUBE_CONFIG,
+    POD,
+    SRIOV_NODE_STATE,
+    Kind,
+    Obj,
+)
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import clusters
 from dpu_operator.observe.bluefield_cards import card_state

@@ -8,7 +8,7 @@ these subpackages uses only those after it: conditions, pods, ovnkube, nodes, te
 
 from dpu_operator.plan.compose import copy_step, plan, with_failures, with_hosts
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
-from dpu_operator.plan.drains import all_gates_opened, in_removal
+from dpu_operator.plan.maintenance.host_drains import all_gates_opened, in_removal
 from dpu_operator.plan.missed_copies import missed_copies
 from dpu_operator.plan.partial.replan import Basis, full_plan, partial_plan
 from dpu_operator.plan.removal import drained_removal, removal

@@ -8,9 +8,9 @@ by its Nodes' UIDs, so that it is never recorded as a tenant.
 import dataclasses
 import re
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import UNSEEN_TENANT, InfraCluster, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import map_at, name_of, text_at, uid_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref

@@ -4,13 +4,13 @@ import dataclasses
 import datetime as dt
 from collections.abc import Mapping
 
-from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG, Obj
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, Condition, Delete, HostsReport, Problem, Step, TenantPlan, Truth
 from dpu_operator.model.prose import counted
-from dpu_operator.plan import drains
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.cluster_identity import tenant_id, verified
 from dpu_operator.plan.conditions import (
     machine_config_applied,
@@ -30,7 +30,7 @@ from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.health import findings, host_ovnkube
 from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.layout import Layout, build_layout, operand
-from dpu_operator.plan.maintenance import cases, gate, reboots
+from dpu_operator.plan.maintenance import cases, gate, host_drains, reboots
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
@@ -39,7 +39,6 @@ from dpu_operator.plan.pods import pace, waiting
 from dpu_operator.plan.reports import REPORT_CHECK_AGE
 from dpu_operator.plan.tenant import token_renewal
 from dpu_operator.plan.tenant.topology import Detection, Topology
-from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
 from dpu_shared.steps import Disruption
 
@@ -66,7 +65,7 @@ def with_layout(
     waits = waiting.waits(infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology)
     wanted = pace.paced(layout.wanted, operand(infra), infra, tenant, mapped=mapped, waits=waits)
     host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
-    maintenance = drains.evaluate(infra, tenant, members=members, mapped=mapped, current=layout.current, host=host)
+    maintenance = host_drains.evaluate(infra, tenant, members=members, mapped=mapped, current=layout.current, host=host)
     rebooted = reboots.evaluate(
         infra, tenant, members=members, mapped=mapped, config_hash=host.config_hash(), release=detection.version
     )
@@ -75,7 +74,7 @@ def with_layout(
         delivery, delivery_problem = by_kind.build(infra, tree=tree, host=host, detection=detection)
     if (hold := layout.features.hold) and _reboots_serving_dpus(infra, delivery):
         delivery, delivery_problem = None, hold
-    desired = {ref_of(obj): obj for obj in (*wanted.objects, *drains.gates(infra, members))}
+    desired = {ref_of(obj): obj for obj in (*wanted.objects, *host_drains.gates(infra, members))}
     if delivery is not None:
         desired[ref_of(delivery)] = delivery
     keep = wanted.keep | gate.kept(infra) | {by_kind.ref_of(infra)}
@@ -116,7 +115,7 @@ def with_layout(
         wants_card_macs=layout.wants_card_macs,
         wants_host_ovnkube_pods=host_ovnkube.needs_pods(tenant),
         node_notes=tuple(dict.fromkeys((*layout.node_notes, *drain_notes, *warnings(members, evaluation.records)))),
-        host_work=drains.host_work(infra, tenant, maintenance, rebooted),
+        host_work=host_drains.host_work(infra, tenant, maintenance, rebooted),
         copies={key: ref for key, ref in copies.items() if ref not in foreign},
         wake_at=_wake_at(infra, tenant, evaluation, maintenance, counts.last_heard),
         credentials_end=tenant_credentials_valid.expiry_times(infra, tenant),

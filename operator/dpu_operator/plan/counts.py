@@ -4,17 +4,17 @@ import datetime as dt
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import creation_time, name_of, parse_time, uid_of
 from dpu_operator.model.health import Health, State, Subject
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Counts, NodeNote
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.conditions.ovnkube_ready import ready_pods
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.causes import HARMLESS_TO_TRAFFIC
 from dpu_operator.plan.reports import report_on
-from dpu_operator.reasons import Reason, known_reason
 
 _CATEGORIES = {
     Subject.MAPPING: Reason.NOT_MAPPED,

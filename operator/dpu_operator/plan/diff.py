@@ -7,8 +7,8 @@ live ones. ConfigMaps and Secrets are exact copies, so their data must not have 
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import map_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HASH_ANNOTATION, MANAGED_BY_LABEL, OWNER_ANNOTATION
 
 _EXACT = ("data", "binaryData")

@@ -8,10 +8,10 @@ import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from dpu_operator.image_references import LookupNeeded
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, TenantCluster, Visibility
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.image_references import LookupNeeded
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import NodeNote
 from dpu_operator.plan.conditions import tenant_credentials_valid
 from dpu_operator.plan.delivery import pool_state

@@ -5,9 +5,9 @@ This needs no plan. A plan for a thousand DPUs takes seconds, and a changed tena
 
 from collections.abc import Callable
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import full_name, map_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
 from dpu_operator.plan.compose import copy_step

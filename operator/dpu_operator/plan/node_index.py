@@ -5,9 +5,9 @@ from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import NamedTuple
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Change
 from dpu_operator.model.fields import labels_of, name_of, uid_of
+from dpu_operator.model.kinds import Obj
 
 
 class _Index(NamedTuple):

@@ -10,8 +10,8 @@ from typing import Any
 
 import yaml
 
-from dpu_operator.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HASH_ANNOTATION, MANAGED_BY_LABEL, OWNER_ANNOTATION
 
 PART_OF_LABEL = "app.kubernetes.io/part-of"

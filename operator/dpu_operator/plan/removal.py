@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 
-from dpu_operator.kinds import DISRUPTION_BUDGET, REPLICA_SET
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, REPLICA_SET
 from dpu_operator.model.planned import Condition, Delete, Step, TenantPlan, Truth
-from dpu_operator.plan import drains
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.cluster_identity import verified
 from dpu_operator.plan.compose import copy_step
 from dpu_operator.plan.conditions import (
@@ -19,12 +19,12 @@ from dpu_operator.plan.delivery import by_kind, pool_state
 from dpu_operator.plan.diff import differs, is_ours
 from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.health import findings
+from dpu_operator.plan.maintenance import host_drains
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.cases import held_for
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_problem, copy_ref, required
 from dpu_operator.plan.tenant.topology import detect
-from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
 
 _WHY = "The OVNKubeConfig is being deleted."
@@ -45,7 +45,7 @@ def removal(infra: InfraCluster) -> tuple[TenantPlan, str]:
         and is_ours(live, infra.owner)
         and not live["metadata"].get("deletionTimestamp")
     )
-    waits = state.message if not state.done else removing.gates_wait(deletions, drains.all_gates_opened(infra))
+    waits = state.message if not state.done else removing.gates_wait(deletions, host_drains.all_gates_opened(infra))
     steps = (*_machine_config_deleted(infra), *deletions)
     return TenantPlan(steps=steps, conditions=_conditions(infra, waits or state.message)), waits
 
@@ -65,7 +65,7 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
     # Without the pool it is not known which gates hold its DPUs.
     known = infra.pool.object is not None
     maintenance = (
-        drains.evaluate(infra, tenant, members=members, mapped={}, current=current, host=host) if known else None
+        host_drains.evaluate(infra, tenant, members=members, mapped={}, current=current, host=host) if known else None
     )
     state = removing.removal(infra)
     held = sorted(name_of(node) for node in tenant.nodes if held_for(node, infra.owner))
@@ -87,7 +87,7 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
         findings=findings.publish(findings.Findings(drains=draining)),
         tenant_keys=copied,
         node_notes=host_steps.dpu_notes(maintenance) if maintenance else (),
-        host_work=drains.host_work(infra, tenant, maintenance),
+        host_work=host_drains.host_work(infra, tenant, maintenance),
         wake_at=min(moments, default=None),
     )
     return plan, waits

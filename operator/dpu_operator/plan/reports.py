@@ -2,10 +2,10 @@
 
 import datetime as dt
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 from dpu_shared.node_report import NodeReport, believed, parse
 from dpu_shared.steps import Disruption
 

@@ -8,11 +8,11 @@ from collections.abc import AsyncIterator
 import aiohttp
 from yarl import URL
 
-from dpu_operator import image_references
-from dpu_operator.image_references import DOCKER_HUB, Reference
 from dpu_operator.kube.proxies import is_loopback
+from dpu_operator.model import image_references
+from dpu_operator.model.image_references import DOCKER_HUB, Reference
 from dpu_operator.registry import challenge, manifests, release
-from dpu_operator.registry.access.sources import Sources
+from dpu_operator.registry.access.sources import RegistrySettings
 from dpu_operator.registry.errors import RegistryError, RegistryUnavailableError
 from dpu_operator.registry.manifests import Blob, Manifest
 from dpu_operator.registry.transport import RegistryTransport, check_host
@@ -37,7 +37,7 @@ class RegistryClient:
 
     """
 
-    def __init__(self, transport: RegistryTransport, sources: Sources) -> None:
+    def __init__(self, transport: RegistryTransport, sources: RegistrySettings) -> None:
         self._transport = transport
         self._sources = sources
         self._headers: dict[tuple[str, str], str] = {}

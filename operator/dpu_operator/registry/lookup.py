@@ -3,10 +3,10 @@
 import asyncio
 from collections.abc import Mapping
 
-from dpu_operator import image_references
-from dpu_operator.image_references import Lookup, Reference
+from dpu_operator.model import image_references
+from dpu_operator.model.image_references import Lookup, Reference
 from dpu_operator.registry import manifests
-from dpu_operator.registry.access.sources import Sources
+from dpu_operator.registry.access.sources import RegistrySettings
 from dpu_operator.registry.client import RegistryClient
 from dpu_operator.registry.errors import NoSuchImageError, RegistryError, RegistryUnavailableError
 from dpu_operator.registry.manifests import Index
@@ -16,7 +16,7 @@ MESSAGE_LIMIT = 600
 """Maximum length of an error message."""
 
 
-async def look_up(text: str, *, release: bool, transport: RegistryTransport, sources: Sources) -> Lookup:
+async def look_up(text: str, *, release: bool, transport: RegistryTransport, sources: RegistrySettings) -> Lookup:
     """Look up an image reference. Failures are returned in `Lookup.problem`, not raised.
 
     Args:
@@ -51,7 +51,7 @@ def timed_out(limit: float) -> Lookup:
     return Lookup(problem=f"The registry lookup timed out after {limit:g} s.", unavailable=True)
 
 
-async def current_digest(text: str, *, transport: RegistryTransport, sources: Sources) -> str:
+async def current_digest(text: str, *, transport: RegistryTransport, sources: RegistrySettings) -> str:
     """Return the current digest of a tag, or '' if no registry reports one."""
     reference = image_references.parse(text)
     client = RegistryClient(transport, sources)

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import Any
 
-from dpu_operator import image_references
+from dpu_operator.model import image_references
 from dpu_operator.registry.errors import RegistryError
 
 INDEX_TYPES = (

@@ -12,7 +12,7 @@ import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from dpu_operator import image_references
+from dpu_operator.model import image_references
 from dpu_operator.registry.errors import RegistryError
 
 PATH = "release-manifests/image-references"

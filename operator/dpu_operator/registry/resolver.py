@@ -7,11 +7,11 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from dpu_operator import image_references
-from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.kube.link import backoff
 from dpu_operator.kube.proxies import read_proxies
-from dpu_operator.registry.access.sources import Sources
+from dpu_operator.model import image_references
+from dpu_operator.model.image_references import Lookup, LookupNeeded
+from dpu_operator.registry.access.sources import RegistrySettings
 from dpu_operator.registry.lookup import current_digest, look_up, timed_out
 from dpu_operator.registry.transport import RegistryTransport
 
@@ -62,7 +62,7 @@ class Resolver:
 
     def __init__(
         self,
-        sources: Callable[[], Awaitable[Sources]],
+        sources: Callable[[], Awaitable[RegistrySettings]],
         on_change: Callable[[str], None],
         *,
         environ: Mapping[str, str] = os.environ,
@@ -83,7 +83,7 @@ class Resolver:
         self._clients: dict[str, frozenset[LookupNeeded]] = {}
         self._retry_now = asyncio.Event()
         self._reading = asyncio.Lock()
-        self._read: tuple[float, Sources] | None = None
+        self._read: tuple[float, RegistrySettings] | None = None
         self._closed = False
 
     def need(self, client: str, lookups: Iterable[LookupNeeded]) -> None:
@@ -155,7 +155,7 @@ class Resolver:
             if entry.task is asyncio.current_task():
                 entry.task = None
 
-    async def _current_sources(self) -> Sources:
+    async def _current_sources(self) -> RegistrySettings:
         async with self._reading:
             if self._read is None or time.monotonic() - self._read[0] >= SOURCES_LIFE:
                 self._read = time.monotonic(), await self._sources()

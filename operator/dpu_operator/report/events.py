@@ -3,11 +3,11 @@
 import datetime as dt
 import hashlib
 
-from dpu_operator.kinds import Obj
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import FIELD_MANAGER
 from dpu_operator.model.planned import Condition, NodeNote
+from dpu_operator.model.reasons import Course
 from dpu_operator.plan.conditions.summary import is_failing
-from dpu_operator.reasons import Course
 
 NODE_EVENTS_NAMESPACE = "default"
 """The namespace that the API server requires for Events about cluster-scoped objects."""

@@ -16,8 +16,8 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from dpu_operator import __version__
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import TenantPlan
 from dpu_operator.plan.reports import REPORT_MAX_AGE, report_on
 from dpu_shared.card_report import CardReport, FunctionReport

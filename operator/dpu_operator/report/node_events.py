@@ -6,8 +6,8 @@ import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 
-from dpu_operator.kinds import EVENT
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.model.kinds import EVENT
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import NodeNote
 from dpu_operator.report.events import NODE_EVENTS_NAMESPACE, node_event

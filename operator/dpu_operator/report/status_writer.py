@@ -6,15 +6,15 @@ import datetime as dt
 import logging
 from collections.abc import Callable, Iterable
 
-from dpu_operator.kinds import EVENT, OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.kube.throttle import Throttle
+from dpu_operator.model.kinds import EVENT, OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, TenantPlan
 from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.plan.conditions import reconcile_failed
 from dpu_operator.report import events, status
 from dpu_operator.report.metrics import Record
-from dpu_operator.throttle import Throttle
 
 logger = logging.getLogger(__name__)
 

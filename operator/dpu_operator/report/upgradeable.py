@@ -14,7 +14,7 @@ from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 from dpu_operator.report.metrics import Record
 
 logger = logging.getLogger(__name__)

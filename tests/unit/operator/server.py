@@ -10,9 +10,9 @@ import copy
 from collections.abc import Callable
 from types import SimpleNamespace
 
-from dpu_operator.kinds import DISRUPTION_BUDGET, EVENT, NAMESPACE, SELF_SUBJECT_RULES_REVIEW, kind_of
 from dpu_operator.kube.errors import ApiError, ClusterError
 from dpu_operator.model.fields import dig, is_ready
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, EVENT, NAMESPACE, SELF_SUBJECT_RULES_REVIEW, kind_of
 from dpu_operator.model.objects import CORDONED, STARTING, Ref
 
 Refusal = Callable[[str, Ref], ClusterError | None]

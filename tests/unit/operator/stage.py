@@ -10,15 +10,15 @@ import datetime as dt
 import json
 from functools import cache
 
-from dpu_operator import controller as controller_module
-from dpu_operator import wakeups
 from dpu_operator.commands.render import folder
-from dpu_operator.controller import Controller
-from dpu_operator.kinds import NODE, OVN_KUBE_CONFIG, SRIOV_NODE_STATE
+from dpu_operator.controller import controller as controller_module
+from dpu_operator.controller import wakeups
+from dpu_operator.controller.controller import Controller
 from dpu_operator.kube import listwatch
 from dpu_operator.kube.concurrency import RateLimiter
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import vet
+from dpu_operator.model.kinds import NODE, OVN_KUBE_CONFIG, SRIOV_NODE_STATE
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe.watches import dpu_permissions, drain_permissions, resource_watches, starting_pods
 from tests.unit.operator.hostile_kubeconfigs import b64, good, written

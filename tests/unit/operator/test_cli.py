@@ -13,7 +13,7 @@ import pytest
 
 from dpu_operator import cli
 from dpu_operator.commands.render import folder, render
-from dpu_operator.metrics_server import Settings
+from dpu_operator.controller.metrics_server import Settings
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import TenantPlan
 from dpu_shared.errors import UserError
@@ -447,7 +447,7 @@ def test_run_uses_flags_and_environment(capsys, monkeypatch):
     monkeypatch.setenv("RELATED_IMAGE_AGENT", "a@sha256:1")
     monkeypatch.setattr("dpu_operator.report.logs.configure", outputs.update)
     monkeypatch.setattr(verb, "admin_access", lambda path, context, lasting: f"access by {path}, {context}, {lasting}")
-    monkeypatch.setattr("dpu_operator.app.run", lambda **arguments: outputs.update(arguments) or 0)
+    monkeypatch.setattr("dpu_operator.controller.app.run", lambda **arguments: outputs.update(arguments) or 0)
     where = ("--liveness", "http://0.0.0.0:1/x", "--metrics", "[::]:8443", "--metrics-certificate", "/c")
     code, _, _ = run(capsys, "run", "--kubeconfig", "k", "--context", "c", "--log-format", "json", *where)
     assert code == 0

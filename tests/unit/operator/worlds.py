@@ -12,7 +12,6 @@ from dpu_operator import plan as planning
 from dpu_operator.apply import executor
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder
-from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG_POOL, NODE, SECRET, Obj
 from dpu_operator.model.clusters import (
     Credential,
     LinkState,
@@ -21,6 +20,7 @@ from dpu_operator.model.clusters import (
     TenantLink,
     Visibility,
 )
+from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG_POOL, NODE, SECRET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
 from dpu_operator.observe.systemd_tree import load_tree

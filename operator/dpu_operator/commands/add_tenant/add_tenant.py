@@ -15,8 +15,7 @@ from dpu_operator.commands.common.prompt import is_unattended, require_confirmat
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.hosts.plan.admission import admitted_hosts
-from dpu_operator.hosts.plan.changes import Change, changes
-from dpu_operator.kinds import NODE, SERVICE_ACCOUNT, Obj
+from dpu_operator.hosts.plan.changes import NeededChange, changes
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import server_url
 from dpu_operator.kube.client import Cluster, ClusterError
@@ -24,6 +23,7 @@ from dpu_operator.kube.kubeconfig.certificates import ca_bundle
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import NODE, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, Ref, ref_of
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.plan import cluster_identity
@@ -63,10 +63,10 @@ class _Work:
 
     checks: list[Prerequisite]
     setup: plan.Setup | None = None
-    in_tenant: tuple[Change, ...] = ()
-    in_infra: tuple[Change, ...] = ()
+    in_tenant: tuple[NeededChange, ...] = ()
+    in_infra: tuple[NeededChange, ...] = ()
     credentials: tuple[_Credential, ...] = ()
-    resource: tuple[Change, ...] = ()
+    resource: tuple[NeededChange, ...] = ()
     warnings: tuple[str, ...] = ()
     replacement: str = ""
     """What it means that a rebuilt tenant replaces the recorded one, if it does."""
@@ -123,7 +123,7 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, opti
             in_infra = await _changes(infra_client, setup.in_infra)
             resource = await _resource_changes(infra_client, setup.resource, clusters.resource)
     cluster_ca = text_at(clusters.tenant.object(TenantKey.ROOT_CA), "data", "ca.crt")
-    sources = endpoint.Sources(tenant, server, given_ca, cluster_ca, node_identity=setup.node_identity)
+    sources = endpoint.EndpointSources(tenant, server, given_ca, cluster_ca, node_identity=setup.node_identity)
     credentials, warnings = [], [*setup.warnings, *revocation.warnings(options.shut_out, clusters.infra)]
     for name, account in accounts.items():
         entry = await endpoint.choose(sources, stored.get(name))
@@ -171,11 +171,11 @@ def _replacement(clusters: plan.Clusters) -> str:
     return f"accepts cluster {cluster_identity.tenant_id(clusters.tenant)} in place of {clusters.replaced_id}{loss}"
 
 
-async def _changes(cluster: Cluster, objects: tuple[Obj, ...]) -> tuple[Change, ...]:
+async def _changes(cluster: Cluster, objects: tuple[Obj, ...]) -> tuple[NeededChange, ...]:
     return changes(objects, await observe.existing(cluster, [ref_of(obj) for obj in objects]))
 
 
-async def _resource_changes(cluster: Cluster, resource: Obj, live: Obj | None) -> tuple[Change, ...]:
+async def _resource_changes(cluster: Cluster, resource: Obj, live: Obj | None) -> tuple[NeededChange, ...]:
     if live is None:
         return changes([resource], {})
     return plan.resource_changes(resource, live, await cluster.apply(ref_of(resource), resource, dry_run=True))

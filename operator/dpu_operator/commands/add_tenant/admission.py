@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from dpu_operator.hosts.plan.admission import admitted_hosts
 from dpu_operator.hosts.plan.mapped import Host, find_hosts
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import labels_of, name_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes import mac_addresses

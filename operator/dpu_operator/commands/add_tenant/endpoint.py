@@ -12,19 +12,19 @@ from contextlib import suppress
 from yarl import URL
 
 from dpu_operator.commands.add_tenant import kubeconfigs
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import server_url
 from dpu_operator.kube.client import ApiError, Cluster, Unreachable
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import Obj
 from dpu_shared.errors import UserError
 
 CA = "certificate-authority-data"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Sources:
+class EndpointSources:
     """Where an address and a CA can come from, apart from the stored kubeconfig."""
 
     admin: Access
@@ -38,7 +38,7 @@ class Sources:
     """With node identity, ovnkube needs a CA in the kubeconfig, and can't use a TLS server name."""
 
 
-def candidates(sources: Sources, stored: Obj | None) -> list[Obj]:
+def candidates(sources: EndpointSources, stored: Obj | None) -> list[Obj]:
     """Return the entries to try, the best first.
 
     Raises:
@@ -69,7 +69,7 @@ def candidates(sources: Sources, stored: Obj | None) -> list[Obj]:
     return entries if sources.node_identity else [*entries, base]
 
 
-async def choose(sources: Sources, stored: Obj | None) -> Obj:
+async def choose(sources: EndpointSources, stored: Obj | None) -> Obj:
     """Return the first entry with which the operator could verify the server. No credential is sent.
 
     Raises:

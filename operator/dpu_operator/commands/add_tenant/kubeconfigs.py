@@ -4,8 +4,8 @@ import base64
 
 import yaml
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import RENEWAL_ANNOTATION
 from dpu_operator.observe.credentials import KEY
 from dpu_operator.plan.tenant import token_renewal

@@ -6,12 +6,12 @@ from collections.abc import Iterable
 
 from dpu_operator.commands.add_tenant import kubeconfigs
 from dpu_operator.commands.add_tenant.plan import Clusters
-from dpu_operator.kinds import CLUSTER_ROLE, OVN_KUBE_CONFIG, SECRET, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import InfraCluster, Seen, Visibility
 from dpu_operator.model.fields import full_name
+from dpu_operator.model.kinds import CLUSTER_ROLE, OVN_KUBE_CONFIG, SECRET, Obj
 from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
 from dpu_operator.observe import credentials, snapshot
 from dpu_operator.observe.once import find

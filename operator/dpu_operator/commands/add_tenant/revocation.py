@@ -7,10 +7,10 @@ import asyncio
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 
-from dpu_operator.kinds import NODE, POD
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import NODE, POD
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref

@@ -8,11 +8,11 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from dpu_operator.commands.check.options import CheckOptions
-from dpu_operator.kinds import LEASE, NAMESPACE, NETWORK_ATTACHMENT, NODE, POD, SRIOV_NODE_STATE, Kind
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.kubeconfig.vetting import Access, vet
 from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.kinds import LEASE, NAMESPACE, NETWORK_ATTACHMENT, NODE, POD, SRIOV_NODE_STATE, Kind
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe.credentials import account_of
 from dpu_operator.observe.scope import OPTIONAL, REQUIRED

@@ -16,23 +16,22 @@ from dpu_operator.commands.check.plan.upgrade import lookups_needed, upgrade_lin
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.status.plan.trouble import troubles
-from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES, Course
-from dpu_operator.image_references import Lookup
-from dpu_operator.kinds import SECRET, Obj
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.health import State
+from dpu_operator.model.image_references import Lookup
+from dpu_operator.model.kinds import SECRET, Obj
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.reasons import RESOLVES, USUALLY_RESOLVES, Course, known_reason
 from dpu_operator.observe import credentials, networks, once, snapshot
 from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches import dpu_permissions, drain_permissions
 from dpu_operator.plan.cluster_identity import verified
 from dpu_operator.plan.nodes import mac_addresses
-from dpu_operator.reasons import known_reason
-from dpu_operator.registry.access.sources import Sources
+from dpu_operator.registry.access.sources import RegistrySettings
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
@@ -55,7 +54,7 @@ class _Upgrade:
     """The tenant's target release, and the registry settings for looking it up."""
 
     release: str
-    sources: Sources
+    sources: RegistrySettings
 
 
 async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> list[Prerequisite]:

@@ -4,9 +4,9 @@ import asyncio
 import os
 from collections.abc import Callable, Iterable, Mapping
 
-from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.kube.proxies import read_proxies
-from dpu_operator.registry.access.sources import Sources
+from dpu_operator.model.image_references import Lookup, LookupNeeded
+from dpu_operator.registry.access.sources import RegistrySettings
 from dpu_operator.registry.lookup import look_up, timed_out
 from dpu_operator.registry.resolver import IMAGE_LIMIT, RELEASE_LIMIT
 from dpu_operator.registry.transport import RegistryTransport
@@ -14,7 +14,7 @@ from dpu_operator.registry.transport import RegistryTransport
 
 async def look_up_all(
     needed: Callable[[Mapping[str, Lookup]], Iterable[LookupNeeded]],
-    sources: Sources,
+    sources: RegistrySettings,
     *,
     environ: Mapping[str, str] = os.environ,
     on_lookup: Callable[[str], None] = lambda _: None,

@@ -7,12 +7,12 @@ from pathlib import Path
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.common.options import ResourceOptions
 from dpu_operator.commands.files.resource_file import load_config
-from dpu_operator.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import full_name, text_at
+from dpu_operator.model.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.observe.once import seen
 from dpu_operator.plan import cluster_identity

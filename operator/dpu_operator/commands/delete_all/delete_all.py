@@ -7,15 +7,15 @@ from collections.abc import Sequence
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.common.prompt import is_unattended, require_confirmation
 from dpu_operator.commands.delete_all.options import DeleteOptions
-from dpu_operator.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.leader import PLACE, Process
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.fields import full_name
+from dpu_operator.model.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.reasons import Reason
 from dpu_operator.observe import snapshot
-from dpu_operator.reasons import Reason
 from dpu_shared import console
 
 PAUSE = 2.0

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from dpu_operator.commands.files import hosts_field, yaml_files
-from dpu_operator.kinds import OVN_KUBE_CONFIG, Obj
+from dpu_operator.model.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_shared.errors import UserError
 from dpu_shared.host_config import HostConfig

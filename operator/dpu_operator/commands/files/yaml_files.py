@@ -10,8 +10,8 @@ import yaml
 
 from dpu_operator.commands.files import yaml_limits
 from dpu_operator.commands.files.unneeded import blank_unneeded
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_shared.errors import UserError
 
 _MERGE = "tag:yaml.org,2002:merge"

@@ -16,15 +16,14 @@ from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.gather.destinations import Destination, check_unused, destination
 from dpu_operator.commands.gather.observe import objects, outputs
 from dpu_operator.commands.gather.observe.objects import Collected
-from dpu_operator.commands.gather.observe.outputs import Output
+from dpu_operator.commands.gather.observe.outputs import OutputFile
 from dpu_operator.commands.gather.options import GatherOptions
 from dpu_operator.commands.gather.page import page
 from dpu_operator.commands.gather.plan import hidden_names, layout, summary
 from dpu_operator.commands.gather.plan.missing import Missing, grouped
 from dpu_operator.commands.gather.plan.redaction import Redaction, secret_values
 from dpu_operator.commands.status import fleet
-from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
-from dpu_operator.kinds import EVENT, NODE, POD, SECRET, Obj
+from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, observe
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.leader import PLACE, Process
@@ -33,6 +32,7 @@ from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
 from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.health import Health
+from dpu_operator.model.kinds import EVENT, NODE, POD, SECRET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import counted
 from dpu_operator.observe import credentials
@@ -61,7 +61,7 @@ class _Known:
 
     began: dt.datetime
     configs: list[Obj]
-    seen: list[Tenant]
+    seen: list[TenantStatus]
     """The health of each resource in `configs`, in the same order."""
     infra: Collected
     tenants: dict[str, Collected] = field(default_factory=dict)
@@ -256,7 +256,7 @@ async def _write_outputs(
             console.warn(f"… {output.path}")
 
 
-async def _chain(*streams: AsyncIterator[Output]) -> AsyncIterator[Output]:
+async def _chain(*streams: AsyncIterator[OutputFile]) -> AsyncIterator[OutputFile]:
     for stream in streams:
         async for output in stream:
             yield output
@@ -287,7 +287,7 @@ def _write_summary(to: Destination, known: _Known, redaction: Redaction, left_ou
     to.write("version", f"dpu-network-operator\n{__version__}\n")
 
 
-def health_summary(configs: Sequence[Obj], seen_: Sequence[Tenant]) -> dict[str, Any]:
+def health_summary(configs: Sequence[Obj], seen_: Sequence[TenantStatus]) -> dict[str, Any]:
     """Return the health of all tenants, DPUs and hosts, for summary.json and the HTML page."""
     records = [as_data(tenant, record, with_cause=True) for tenant in seen_ for record in tenant.records]
     return {

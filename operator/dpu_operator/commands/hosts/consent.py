@@ -8,13 +8,13 @@ import json
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from dpu_operator import kinds
 from dpu_operator.hosts import permissions
 from dpu_operator.hosts.plan.names import MANAGER, POOL
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.verify import plan as verification
-from dpu_operator.kinds import Kind, Obj
+from dpu_operator.model import kinds
+from dpu_operator.model.kinds import Kind, Obj
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, FIELD_MANAGER, HOST_LABEL, MANAGED_BY_LABEL, OPERATOR_ACCOUNT
 from dpu_operator.plan.delivery.pool_state import DESIRED_CONFIG, DESIRED_IMAGE
 from dpu_operator.plan.maintenance.steps import REMEDIATION

@@ -13,10 +13,10 @@ from dpu_operator.commands.hosts.options import ListOptions
 from dpu_operator.hosts import observer
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import standing
-from dpu_operator.hosts.plan.standing import Stage, Standing
-from dpu_operator.kinds import Obj
+from dpu_operator.hosts.plan.standing import HostStage, Standing
 from dpu_operator.kube.access import Access
 from dpu_operator.model.fields import list_at, map_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted, natural
 from dpu_shared import console
 from dpu_shared.safe_text import printable
@@ -79,7 +79,7 @@ def _show_table(found: Sequence[Standing], before: Sequence[Standing] | None) ->
 def _redraw(found: Sequence[Standing], drawn: int) -> int:
     """Replace the last table with one that fits the terminal, moving hosts first. Return its number of lines."""
     columns, height = shutil.get_terminal_size()
-    shown = sorted(found, key=lambda each: (each.stage is not Stage.IN_PROGRESS, not each.message))
+    shown = sorted(found, key=lambda each: (each.stage is not HostStage.IN_PROGRESS, not each.message))
     lines = [*_lines(shown[: max(height - 3, 1)]), _totals(found)]
     console.erase(drawn)
     console.show(*(printable(line)[: columns - 1] for line in lines))
@@ -94,7 +94,7 @@ def _lines(found: Sequence[Standing]) -> list[str]:
 
 def _totals(found: Sequence[Standing]) -> str:
     counts = Counter(each.stage for each in found)
-    totals = ", ".join(f"{counts[stage]} {stage}" for stage in Stage if counts[stage])
+    totals = ", ".join(f"{counts[stage]} {stage}" for stage in HostStage if counts[stage])
     return f"{counted(len(found), 'host')}: {totals}." if found else "No hosts were found."
 
 

@@ -11,15 +11,15 @@ from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.options import PrepareOptions
 from dpu_operator.hosts import observe as observed
 from dpu_operator.hosts.model import HostSide, Obstacle
-from dpu_operator.hosts.plan.changes import Change, changes, rebooting, unserved
+from dpu_operator.hosts.plan.changes import NeededChange, changes, rebooting, unserved
 from dpu_operator.hosts.plan.compose import HostsPlan, plan
 from dpu_operator.hosts.plan.names import MANAGER
-from dpu_operator.kinds import Obj, kind_of
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.model.kinds import Obj, kind_of
 from dpu_operator.observe import snapshot
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -112,7 +112,7 @@ def _as_json(found: HostsPlan, obstacles: Sequence[Obstacle]) -> Obj:
     }
 
 
-def _show(tenant: Access, changed: Sequence[Change], reboots: str) -> None:
+def _show(tenant: Access, changed: Sequence[NeededChange], reboots: str) -> None:
     console.show(f"In the tenant {tenant.host} this")
     for change in changed:
         console.show(f"  {change}")
@@ -120,7 +120,7 @@ def _show(tenant: Access, changed: Sequence[Change], reboots: str) -> None:
         console.show(f"  reboots {reboots}")
 
 
-async def _write(tenant: Access, found: Sequence[Change]) -> None:
+async def _write(tenant: Access, found: Sequence[NeededChange]) -> None:
     with user_errors(tenant, "write to the whole cluster", which="tenant"):
         async with Cluster(tenant, manager=MANAGER) as cluster:
             for change in found:

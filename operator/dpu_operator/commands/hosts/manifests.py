@@ -10,8 +10,8 @@ from dpu_operator.commands.hosts.hosts import protected
 from dpu_operator.commands.hosts.options import ManifestsOptions
 from dpu_operator.hosts.plan import tenant_objects, virtual_functions
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import full_name
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.tenant.topology import minor_of
 from dpu_shared import console
 from dpu_shared.errors import UserError

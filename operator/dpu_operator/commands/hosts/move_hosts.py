@@ -11,12 +11,12 @@ from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.hosts import progress
 from dpu_operator.commands.hosts.options import MoveOptions
-from dpu_operator.commands.hosts.output import Output
+from dpu_operator.commands.hosts.output import HostsOutput
 from dpu_operator.hosts import observer
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan.workloads import list_names
 from dpu_operator.hosts.rollout import Rollout
-from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition, check_all
+from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, HostFailure, Status, Transition, check_all
 from dpu_operator.model.prose import natural
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -31,7 +31,7 @@ def main(options: MoveOptions) -> int:
     infra = infra_access(options) if options.direction == "hand-over" else None
     tenant = tenant_access(options)
     config = resource.find(options, tenant)
-    connect, output = partial(observer.connect, config, tenant, infra), Output(options)
+    connect, output = partial(observer.connect, config, tenant, infra), HostsOutput(options)
     verify = True if output.several and options.verify is None else options.verify
     transitions = asyncio.run(_check(connect, options, verify=verify))
     max_unavailable = options.max_unavailable or 1
@@ -86,7 +86,7 @@ async def _select(clusters: Observer, selector: str | None) -> list[str]:
     return names
 
 
-def _run(connect: _Connect, rollout: Rollout, output: Output) -> Failure | None:
+def _run(connect: _Connect, rollout: Rollout, output: HostsOutput) -> HostFailure | None:
     """Run the rollout, and return why it stopped early."""
     live = output.several and not output.json and progress.can_redraw()
     display = progress.LiveTable(rollout) if live else progress.PlainLines(rollout, output.show, several=output.several)
@@ -106,13 +106,13 @@ def _run(connect: _Connect, rollout: Rollout, output: Output) -> Failure | None:
         with contextlib.closing(display):
             asyncio.run(run())
     except (KeyboardInterrupt, asyncio.CancelledError):
-        return Failure(INTERRUPTED, ("Interrupted.",))
+        return HostFailure(INTERRUPTED, ("Interrupted.",))
     except UserError as error:
-        return Failure(ERROR, (f"error: {error.message}", error.hint))
+        return HostFailure(ERROR, (f"error: {error.message}", error.hint))
     return rollout.first_failure
 
 
-def _report_failure(connect: _Connect, rollout: Rollout, output: Output, failure: Failure) -> None:
+def _report_failure(connect: _Connect, rollout: Rollout, output: HostsOutput, failure: HostFailure) -> None:
     if failure.by_check and not output.several:
         output.rejected(rollout.transitions)
         return

@@ -9,13 +9,13 @@ from dpu_operator.hosts.plan.checks.result import Result
 from dpu_operator.hosts.plan.standing import describe
 from dpu_operator.hosts.plan.workloads import list_names
 from dpu_operator.hosts.transition import Transition
-from dpu_operator.kinds import Obj
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted
 from dpu_operator.model.shell import quoted
 from dpu_shared import console
 
 
-class Output:
+class HostsOutput:
     """The output of one command line. With one host named, messages are about that host and not about a list."""
 
     def __init__(self, options: MoveOptions) -> None:

@@ -9,10 +9,10 @@ from dpu_operator.commands.hosts.options import ChangeOptions
 from dpu_operator.hosts import observer
 from dpu_operator.hosts.plan import removal
 from dpu_operator.hosts.plan.observation import Observation
-from dpu_operator.kinds import SRIOV_POLICY, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.kinds import SRIOV_POLICY, Obj
 from dpu_shared import console
 
 

@@ -18,11 +18,11 @@ from dpu_operator.hosts.plan.virtual_functions import (
     build_reverse_patch,
     needs_policy,
 )
-from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, NAMESPACE, STATEFUL_SET, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.fields import labels_of
+from dpu_operator.model.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, NAMESPACE, STATEFUL_SET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import once
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE

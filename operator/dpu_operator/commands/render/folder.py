@@ -13,7 +13,17 @@ from pathlib import Path
 
 from dpu_operator.commands.files import yaml_files
 from dpu_operator.commands.files.yaml_limits import NUMBER_LIMIT
-from dpu_operator.kinds import (
+from dpu_operator.model.clusters import (
+    Credential,
+    InfraCluster,
+    LinkState,
+    TenantCluster,
+    TenantKey,
+    TenantLink,
+    Visibility,
+)
+from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import (
     MACHINE_CONFIG,
     MACHINE_CONFIG_POOL,
     MACHINE_CONFIGURATION,
@@ -26,16 +36,6 @@ from dpu_operator.kinds import (
     Obj,
     kind_of,
 )
-from dpu_operator.model.clusters import (
-    Credential,
-    InfraCluster,
-    LinkState,
-    TenantCluster,
-    TenantKey,
-    TenantLink,
-    Visibility,
-)
-from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import clusters
 from dpu_operator.observe.bluefield_cards import card_state

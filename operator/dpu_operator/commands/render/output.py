@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 
 import yaml
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import map_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, TenantPlan
 
 HIDDEN = "<a private key: see --private-keys>"

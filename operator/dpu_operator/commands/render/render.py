@@ -13,14 +13,14 @@ from dpu_operator import plan as planning
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder, output
 from dpu_operator.commands.render.options import RenderOptions
-from dpu_operator.kinds import DELIVERIES, MACHINE_CONFIG_POOL, SECRET, Obj
+from dpu_operator.model.kinds import DELIVERIES, MACHINE_CONFIG_POOL, SECRET, Obj
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.model.planned import Apply, Condition, TenantPlan, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.reasons import Reason
 from dpu_shared import console
 from dpu_shared.errors import UserError
 

@@ -6,12 +6,12 @@ import re
 import resource
 from pathlib import Path
 
-from dpu_operator import app
 from dpu_operator.commands.run.options import RunOptions
-from dpu_operator.kinds import DELIVERIES, OPERATOR_CONDITION
+from dpu_operator.controller import app
+from dpu_operator.controller.metrics_server import Settings
 from dpu_operator.kube.budget import MEMORY, MEMORY_VARIABLE, MIB
 from dpu_operator.kube.kubeconfig.admin_access import admin_access, admin_namespace
-from dpu_operator.metrics_server import Settings
+from dpu_operator.model.kinds import DELIVERIES, OPERATOR_CONDITION
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.systemd_tree import load_tree

@@ -5,15 +5,14 @@ from collections.abc import Sequence
 
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.status.options import ExplainOptions
-from dpu_operator.commands.status.plan.tenant import Tenant, as_data, is_transition
+from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, is_transition
 from dpu_operator.commands.status.status import read_tenants
-from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import RESOLVES, USUALLY_RESOLVES, Course, known_reason
 from dpu_operator.model.shell import quoted
-from dpu_operator.reasons import Course, known_reason
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
@@ -37,17 +36,17 @@ def main(options: ExplainOptions) -> int:
     return 0 if is_good(tenant, record) else 3
 
 
-def is_good(tenant: Tenant, record: Health) -> bool:
+def is_good(tenant: TenantStatus, record: Health) -> bool:
     planned = all(known_reason(cause.reason).course is Course.PLANNED for cause in tenant.causes(record))
     return planned and (record.state is State.HEALTHY or record.awaits_hand_over)
 
 
-async def _read(access: Access, tenant: str) -> Sequence[Tenant]:
+async def _read(access: Access, tenant: str) -> Sequence[TenantStatus]:
     async with Cluster(access) as cluster:
         return await read_tenants(cluster, tenant)
 
 
-def find(tenants: Sequence[Tenant], name: str) -> tuple[Tenant, Health]:
+def find(tenants: Sequence[TenantStatus], name: str) -> tuple[TenantStatus, Health]:
     """Return the record of the DPU with this name, which is unique, or else of the only host with this name.
 
     Raises:
@@ -67,11 +66,11 @@ def find(tenants: Sequence[Tenant], name: str) -> tuple[Tenant, Health]:
     return (dpus or found)[0]
 
 
-def _places(found: Sequence[tuple[Tenant, Health]]) -> str:
+def _places(found: Sequence[tuple[TenantStatus, Health]]) -> str:
     return listed([f"the host of {record.dpu or 'no DPU'} in {tenant.name}" for tenant, record in found], 10)
 
 
-def _not_found(name: str, tenants: Sequence[Tenant]) -> UserError:
+def _not_found(name: str, tenants: Sequence[TenantStatus]) -> UserError:
     for tenant in tenants:
         if name in tenant.nodes:
             unmapped = next((record.fact(Subject.MAPPING) for record in tenant.dpus if not record.host), None)
@@ -92,7 +91,7 @@ def _not_found(name: str, tenants: Sequence[Tenant]) -> UserError:
     )
 
 
-def text(tenant: Tenant, record: Health) -> list[str]:
+def text(tenant: TenantStatus, record: Health) -> list[str]:
     """Return the lines for a terminal: each fact, and then each cause."""
     lines = [f"{record.dpu or 'No DPU'}, of {tenant.name}, in {record.host or 'no host'}", ""]
     lines += [f"{_mark(fact):<8}{fact.subject:<15}{fact.message}" for fact in record.facts]

@@ -6,11 +6,11 @@ import datetime as dt
 from collections.abc import Callable, Sequence
 
 from dpu_operator.commands.status.plan.releases import has_earlier_pods
-from dpu_operator.kinds import CONTROLLER_REVISION, LEASE, NODE, OVN_KUBE_CONFIG, POD, SECRET, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.concurrency import AT_ONCE, map_concurrently
 from dpu_operator.model.clusters import UNSEEN_TENANT, InfraCluster, LinkState, TenantCluster, TenantLink, Visibility
 from dpu_operator.model.fields import full_name, map_at, name_of
+from dpu_operator.model.kinds import CONTROLLER_REVISION, LEASE, NODE, OVN_KUBE_CONFIG, POD, SECRET, Obj
 from dpu_operator.model.objects import STARTING, Ref
 from dpu_operator.observe import credentials, snapshot
 from dpu_operator.observe.clusters import Source

@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.common.options import InfraOptions
 from dpu_operator.commands.status.status import read_tenants
-from dpu_operator.kinds import OVN_KUBE_CONFIG
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import OVN_KUBE_CONFIG
 from dpu_operator.model.prose import natural
 from dpu_shared import console
 

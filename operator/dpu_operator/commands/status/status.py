@@ -11,12 +11,12 @@ import yaml
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.status import fleet
 from dpu_operator.commands.status.options import StatusOptions
-from dpu_operator.commands.status.plan.tenant import Tenant, as_data, in_words, is_transition, observe
+from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, in_words, is_transition, observe
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.prose import listed, natural
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 from dpu_shared import console
 
 PACE = 5.0
@@ -50,14 +50,14 @@ async def _show(options: StatusOptions) -> int:
             await asyncio.sleep(PACE)
 
 
-def is_healthy(tenant: Tenant) -> bool:
+def is_healthy(tenant: TenantStatus) -> bool:
     """Return whether the exit code may be 0. A host that waits for its hand-over counts as healthy."""
     if tenant.troubles and tenant.troubles[0].state is State.UNHEALTHY:
         return False
     return all(record.state is State.HEALTHY or record.awaits_hand_over for record in tenant.records)
 
 
-async def read_tenants(cluster: Cluster, tenant: str = "") -> list[Tenant]:
+async def read_tenants(cluster: Cluster, tenant: str = "") -> list[TenantStatus]:
     """Return all tenants with their DPUs, sorted by name. On a terminal, show what is being read meanwhile.
 
     Raises:
@@ -76,7 +76,7 @@ async def read_tenants(cluster: Cluster, tenant: str = "") -> list[Tenant]:
     return [observe(*both) for both in found]
 
 
-def _document(tenants: Iterable[Tenant], shown: Iterable[tuple[Tenant, Health]]) -> dict[str, Any]:
+def _document(tenants: Iterable[TenantStatus], shown: Iterable[tuple[TenantStatus, Health]]) -> dict[str, Any]:
     records = [as_data(*each) for each in shown]
     return {
         "tenants": list(map(_tenant_data, tenants)),
@@ -85,7 +85,7 @@ def _document(tenants: Iterable[Tenant], shown: Iterable[tuple[Tenant, Health]])
     }
 
 
-def _tenant_data(tenant: Tenant) -> dict[str, Any]:
+def _tenant_data(tenant: TenantStatus) -> dict[str, Any]:
     """Return a tenant and its first problem for the JSON and YAML output."""
     first = next(iter(tenant.troubles), None)
     return {
@@ -104,7 +104,7 @@ def _dump(data: dict[str, Any], output: str) -> None:
         console.show_document(yaml.safe_dump(data, sort_keys=False, explicit_start=True))
 
 
-def _cells(tenant: Tenant, record: Health) -> tuple[str, ...]:
+def _cells(tenant: TenantStatus, record: Health) -> tuple[str, ...]:
     def word(subject: Subject, healthy: str, unknown: str, otherwise: str) -> str:
         fact = record.fact(subject)
         words = {State.HEALTHY: healthy, State.UNKNOWN: unknown, State.WAITING: "Waiting"}
@@ -133,7 +133,7 @@ def _wrong(record: Health) -> str:
     return "nothing; hand-over or take-back under way" if is_transition(record.cause) else in_words(record.cause.reason)
 
 
-def _trouble_line(tenant: Tenant) -> str:
+def _trouble_line(tenant: TenantStatus) -> str:
     first = tenant.troubles[0]
     reason = Reason.WAITING_FOR_HAND_OVER if first.state is State.WAITING else first.reason
     return f"{tenant.name}: {in_words(reason)}. {first.message}"
@@ -148,7 +148,7 @@ class _Table:
         self._warned: list[str] = []
         self._before: set[tuple[str, ...]] | None = None
 
-    def update(self, tenants: Iterable[Tenant], shown: Iterable[tuple[Tenant, Health]]) -> None:
+    def update(self, tenants: Iterable[TenantStatus], shown: Iterable[tuple[TenantStatus, Health]]) -> None:
         """Print what is new: the problems of whole tenants on standard error, and then the DPUs."""
         warned, self._warned = self._warned, [_trouble_line(tenant) for tenant in tenants if tenant.troubles]
         console.warn(*(line for line in self._warned if line not in warned))

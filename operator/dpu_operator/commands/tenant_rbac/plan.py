@@ -11,7 +11,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.hosts.plan.admission import impersonation_rules
-from dpu_operator.kinds import (
+from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.kinds import (
     EVENT,
     LEASE,
     NAMESPACE,
@@ -25,7 +26,6 @@ from dpu_operator.kinds import (
     Kind,
     Obj,
 )
-from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import (
     ACCOUNTS_NAMESPACE,
     DPUS_ACCOUNT,

@@ -12,12 +12,12 @@ from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.options import RbacOptions
 from dpu_operator.commands.tenant_rbac.plan import NodeRole, Purpose
-from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.model.prose import listed
 from dpu_operator.observe.once import find

@@ -12,10 +12,10 @@ from dpu_operator.commands.verify.options import VerifyOptions
 from dpu_operator.hosts.verify import plan
 from dpu_operator.hosts.verify.diagnosis import Line, Outcome
 from dpu_operator.hosts.verify.verifier import PERMISSIONS, Verifier
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.kinds import Obj
 from dpu_operator.observe import snapshot
 from dpu_shared import console
 

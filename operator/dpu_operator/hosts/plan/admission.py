@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from dpu_operator.kinds import CLUSTER_ROLE, Obj
 from dpu_operator.model.fields import list_at
+from dpu_operator.model.kinds import CLUSTER_ROLE, Obj
 from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
 

@@ -6,11 +6,11 @@ from typing import Self
 
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.survey import Direction, Move, Survey
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import list_at, map_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, HostsReport, Truth
 from dpu_operator.model.prose import counted
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 from dpu_shared.safe_text import bounded
 
 TYPE = "HostsRolledOut"

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from dpu_operator.hosts.model import Obstacle
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated, normalize, reported
 from dpu_operator.plan.reports import report_on

@@ -7,8 +7,8 @@ from typing import Any
 
 from dpu_operator.hosts.model import HostSide, Obstacle
 from dpu_operator.hosts.plan.names import POOL
-from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, Obj, kind_of
 from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, Obj, kind_of
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.plan.delivery.pool_state import role_label
 from dpu_operator.plan.diff import differences
@@ -18,7 +18,7 @@ _SHOWN = 60
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class NeededChange:
     """An object that is missing or out of date."""
 
     ref: Ref
@@ -30,7 +30,7 @@ class Change:
         return f"changes {self.ref}: {'; '.join(self.fields)}" if self.fields else f"creates {self.ref}"
 
 
-def changes(objects: Iterable[Obj], live: Mapping[Ref, Obj]) -> tuple[Change, ...]:
+def changes(objects: Iterable[Obj], live: Mapping[Ref, Obj]) -> tuple[NeededChange, ...]:
     """Return the objects that have to be written. Fields that the objects do not set are ignored."""
     found = []
     for obj in objects:
@@ -38,7 +38,7 @@ def changes(objects: Iterable[Obj], live: Mapping[Ref, Obj]) -> tuple[Change, ..
         there = live.get(ref)
         fields = () if there is None else tuple(_describe_field(*each) for each in differences(obj, there))
         if there is None or fields:
-            found.append(Change(ref, obj, fields))
+            found.append(NeededChange(ref, obj, fields))
     return tuple(found)
 
 
@@ -49,14 +49,14 @@ def _describe_field(path: str, have: Any, want: Any) -> str:
     return f"{path} is {new}" + ("" if have is None else f", was {old}")
 
 
-def rebooting(found: Iterable[Change], nodes: Iterable[Obj]) -> tuple[str, ...]:
+def rebooting(found: Iterable[NeededChange], nodes: Iterable[Obj]) -> tuple[str, ...]:
     """Return the nodes that the changes reboot: the members of the hosts' pool, if its configuration changes."""
     if not any(map(_changes_configuration, found)):
         return ()
     return tuple(sorted(name_of(node) for node in nodes if role_label(POOL) in map_at(node, "metadata", "labels")))
 
 
-def _changes_configuration(change: Change) -> bool:
+def _changes_configuration(change: NeededChange) -> bool:
     if change.ref.kind not in (MACHINE_CONFIG, MACHINE_CONFIG_POOL):
         return False
     return not change.fields or any(each.startswith("spec.") for each in change.fields)

@@ -10,9 +10,9 @@ from dpu_operator.hosts.plan.mapped import Host, find_hosts
 from dpu_operator.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.ownership import without_claim
 from dpu_operator.hosts.plan.state import hosts_using_dpus, network_label
-from dpu_operator.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.nodes.host_label import ordinary_workers
 from dpu_operator.plan.nodes.mac_addresses import first_names

@@ -13,24 +13,24 @@ from dpu_operator.hosts.plan import cards, machine_config, pool_limit, steps, wo
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, POOL
 from dpu_operator.hosts.plan.state import FULL_OVNKUBE, KEEP_CORDON, OWN_CHASSIS_ID, HostState, ServingDpu
 from dpu_operator.hosts.plan.steps import Action, Phase, Step, Verify, Wait, phase
-from dpu_operator.kinds import SRIOV_NODE_STATE, Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, text_at
+from dpu_operator.model.kinds import SRIOV_NODE_STATE, Obj
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal, is_held
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
-from dpu_operator.plan.nodes.host_label import BGP_LABEL, FAILED_CHECKS, PROGRESS, Progress
+from dpu_operator.plan.nodes.host_label import BGP_LABEL, FAILED_CHECKS, PROGRESS, HostProgress
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR
 from dpu_operator.plan.reports import HOST_REMEDIES, host_state, report_on, waits_for_empty_host
 from dpu_operator.plan.tenant.node_identity import HOST_ADDRESS_SINCE
 from dpu_operator.plan.tenant.topology import detect
-from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
 
 
 def is_complete(host: HostState) -> bool:
     """Return whether the host needs no further change. Earlier releases left no annotation on the Node."""
     marked = host.in_pool and host.switch_is_off and host.uses_dpu and host.tainted
-    return marked and host.progress in ("", Progress.HANDED_OVER)
+    return marked and host.progress in ("", HostProgress.HANDED_OVER)
 
 
 def phases(host: HostState, dpu: ServingDpu, *, verify: bool) -> list[Phase]:
@@ -58,7 +58,7 @@ def phases(host: HostState, dpu: ServingDpu, *, verify: bool) -> list[Phase]:
 def failure_record(host: HostState, checks: str) -> Obj:
     """Return the patch that keeps a host cordoned after a failed verification, and reopens a finished hand-over."""
     keep_cordon = "true" if host.cordoned_by_administrator else None
-    annotations = {FAILED_CHECKS: checks, PROGRESS: str(Progress.HANDING_OVER), KEEP_CORDON: keep_cordon}
+    annotations = {FAILED_CHECKS: checks, PROGRESS: str(HostProgress.HANDING_OVER), KEEP_CORDON: keep_cordon}
     return steps.node_patch(host, annotations=annotations, spec={"unschedulable": True})
 
 
@@ -122,7 +122,7 @@ def _begin(host: HostState) -> Iterator[Step]:
     # Only a working ovnkube proves that the ID on the Node belongs to the host's own Open vSwitch.
     own_id = host.annotations.get(CHASSIS_ID) if is_ready(host.pod_of(FULL_OVNKUBE) or {}) else None
     record = workloads.eviction_record(host) | ({OWN_CHASSIS_ID: own_id} if own_id else {})
-    yield from steps.begin(host, Progress.HANDING_OVER, record)
+    yield from steps.begin(host, HostProgress.HANDING_OVER, record)
 
 
 def _configure(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
@@ -179,5 +179,5 @@ def wait_until_served(host: HostState, dpu: ServingDpu) -> Iterator[Wait]:
 
 
 def _finish(host: HostState) -> Action:
-    last = steps.finish(host, Progress.HANDED_OVER, keep_taint=True)
+    last = steps.finish(host, HostProgress.HANDED_OVER, keep_taint=True)
     return replace(last, evict=workloads.outdated_daemon_set_pods(host))

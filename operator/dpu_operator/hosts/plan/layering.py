@@ -7,8 +7,8 @@ pkg/controller/node/node_controller.go. A pool inherits the MachineConfigs of `w
 from dataclasses import dataclass
 
 from dpu_operator.hosts.model import HostSide
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.delivery import pool_state
 
 _CURRENT_BUILD = "machineconfiguration.openshift.io/current-machine-os-build"

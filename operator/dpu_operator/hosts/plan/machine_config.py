@@ -13,10 +13,10 @@ from dpu_operator.hosts.plan import layering
 from dpu_operator.hosts.plan.names import MACHINE_CONFIG_REF, POOL
 from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Action, Step, Wait, node_patch, node_status, quoted
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, Progress
+from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, HostProgress
 
 WORKER_POOL = "worker"
 
@@ -74,9 +74,9 @@ def members(host: HostState, pool: str) -> list[Obj]:
 def final_labels(node: Obj) -> Obj:
     """Return the labels that decide a node's pool once its transition has finished."""
     labels, progress = labels_of(node), text_at(node, "metadata", "annotations", PROGRESS)
-    if progress == Progress.HANDING_OVER:
+    if progress == HostProgress.HANDING_OVER:
         return {**labels, POOL_LABEL: ""}
-    return _without_pool_label(labels) if progress == Progress.TAKING_BACK else labels
+    return _without_pool_label(labels) if progress == HostProgress.TAKING_BACK else labels
 
 
 def _without_pool_label(labels: Obj) -> Obj:

@@ -4,9 +4,9 @@ from dataclasses import dataclass, replace
 
 from dpu_operator.hosts.model import Obstacle
 from dpu_operator.hosts.plan.state import ServingDpu, network_label
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.mapping import map_nodes
 

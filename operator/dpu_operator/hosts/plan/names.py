@@ -1,6 +1,6 @@
 """The names of the tenant objects for hosts. Other operators require some of these exact names."""
 
-from dpu_operator.kinds import (
+from dpu_operator.model.kinds import (
     CONFIG_MAP,
     DAEMON_SET,
     MACHINE_CONFIG,

@@ -9,9 +9,9 @@ from dpu_operator.hosts.plan import compose
 from dpu_operator.hosts.plan.mapped import serving_dpus
 from dpu_operator.hosts.plan.names import POOL_REF
 from dpu_operator.hosts.plan.state import HostState, ServingDpu, network_label
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import labels_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS

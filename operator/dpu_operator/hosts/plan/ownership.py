@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import labels_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import FIELD_MANAGER, Ref, ref_of
 from dpu_operator.plan.objects import PART_OF_LABEL
 

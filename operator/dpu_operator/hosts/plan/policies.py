@@ -12,8 +12,8 @@ from dpu_operator.hosts.model import Obstacle
 from dpu_operator.hosts.plan.cards import Port
 from dpu_operator.hosts.plan.names import PODS, POOL
 from dpu_operator.hosts.plan.ownership import is_ours
-from dpu_operator.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL, MELLANOX, SRIOV_NAMESPACE
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.pool_state import role_label

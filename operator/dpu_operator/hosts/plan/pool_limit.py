@@ -10,12 +10,12 @@ from dpu_operator.hosts.plan import layering, machine_config
 from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Wait
 from dpu_operator.hosts.plan.workloads import list_names
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, labels_of, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.hosts import failed_verification
 from dpu_operator.plan.maintenance.cases import takes_slot
-from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, is_in_transition
+from dpu_operator.plan.nodes.host_label import PROGRESS, HostProgress, is_in_transition
 from dpu_operator.plan.pods import rollout
 
 
@@ -27,7 +27,7 @@ def unavailability(node: Obj) -> str:
         return "cordoned after a failed verification"
     if is_in_transition(node):
         progress = text_at(node, "metadata", "annotations", PROGRESS)
-        return "being handed over" if progress == Progress.HANDING_OVER else "being taken back"
+        return "being handed over" if progress == HostProgress.HANDING_OVER else "being taken back"
     if pool_state.is_updating(node):
         return "being updated"
     if failing := pool_state.failing_condition(node):

@@ -6,9 +6,9 @@ from dpu_operator.hosts.model import HostSide, Obstacle
 from dpu_operator.hosts.plan.mapped import Host
 from dpu_operator.hosts.plan.names import ATTACHMENT_REF, POOL
 from dpu_operator.hosts.plan.ownership import is_ours
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS, role_label, selects

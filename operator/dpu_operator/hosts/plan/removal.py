@@ -21,8 +21,8 @@ from dpu_operator.hosts.plan.names import (
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.ownership import is_ours
 from dpu_operator.hosts.plan.workloads import list_names
-from dpu_operator.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import HOST_LABEL, RESOURCE_ANNOTATION, Ref
 from dpu_operator.plan.nodes.host_label import EVICTED, MOVED_BY, PROGRESS
 
@@ -32,7 +32,7 @@ KEPT = (
 
 
 @dataclass(frozen=True, slots=True)
-class Removal:
+class Leftover:
     """An object to delete, or with `patch`, one that loses the label or annotation that `mark` names."""
 
     ref: Ref
@@ -54,7 +54,7 @@ def obstacle(seen: Observation) -> Obstacle | None:
     return None
 
 
-def removals(seen: Observation) -> list[Removal]:
+def removals(seen: Observation) -> list[Leftover]:
     """Return the steps in order. Admission goes first, so that no new pod requests what is about to be removed."""
     live = seen.side.live
     refs = (
@@ -68,9 +68,9 @@ def removals(seen: Observation) -> list[Removal]:
     ours = [ref for ref in refs if ref in live and is_ours(live[ref])]
     annotations = dict.fromkeys((PROGRESS, UNVERIFIED, EVICTED, MOVED_BY))
     unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": annotations}}
-    found = [Removal(ref, uid=text_at(live[ref], "metadata", "uid")) for ref in ours]
+    found = [Leftover(ref, uid=text_at(live[ref], "metadata", "uid")) for ref in ours]
     if text_at(live.get(DEFAULT_NETWORK_REF), "metadata", "annotations", RESOURCE_ANNOTATION) == PREFIX + PODS:
         patch = {"metadata": {"annotations": {RESOURCE_ANNOTATION: None}}}
-        found.append(Removal(DEFAULT_NETWORK_REF, patch=patch, mark=f"the annotation {RESOURCE_ANNOTATION}"))
+        found.append(Leftover(DEFAULT_NETWORK_REF, patch=patch, mark=f"the annotation {RESOURCE_ANNOTATION}"))
     label = f"the label {HOST_LABEL}"
-    return [*found, *(Removal(Ref(NODE, None, name), patch=unmark, mark=label) for name in seen.marked_hosts)]
+    return [*found, *(Leftover(Ref(NODE, None, name), patch=unmark, mark=label) for name in seen.marked_hosts)]

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Self
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import labels_of, map_at, name_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.selectors import matches
 
 

@@ -10,10 +10,10 @@ from dpu_operator.hosts.plan.state import HostState, ServingDpu
 from dpu_operator.model.fields import is_ready
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.hosts import failed_verification
-from dpu_operator.plan.nodes.host_label import Progress
+from dpu_operator.plan.nodes.host_label import HostProgress
 
 
-class Stage(enum.StrEnum):
+class HostStage(enum.StrEnum):
     """The values of the column STATE, and of `state` in JSON."""
 
     OWN_NETWORK = "OwnNetwork"
@@ -32,7 +32,7 @@ class Standing:
 
     host: str
     dpu: str
-    stage: Stage
+    stage: HostStage
     message: str = ""
 
 
@@ -41,24 +41,24 @@ def evaluate(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Standi
     dpu_name = dpu.name if dpu else ""
     missing = next((each.message for each in preflight.preparation(host, dpu, plan)), "")
     if take_back.is_complete(host):
-        return Standing(host.name, dpu_name, Stage.OWN_NETWORK if missing else Stage.PREPARED, missing)
+        return Standing(host.name, dpu_name, HostStage.OWN_NETWORK if missing else HostStage.PREPARED, missing)
     if failure := failed_verification(host.node):
-        return Standing(host.name, dpu_name, Stage.VERIFICATION_FAILED, f"{failure.message} {failure.remedy}")
+        return Standing(host.name, dpu_name, HostStage.VERIFICATION_FAILED, f"{failure.message} {failure.remedy}")
     if not hand_over.is_complete(host):
-        return Standing(host.name, dpu_name, Stage.IN_PROGRESS, describe(host))
+        return Standing(host.name, dpu_name, HostStage.IN_PROGRESS, describe(host))
     if dpu is None:
-        return Standing(host.name, "", Stage.NOT_SERVED, "No DPU of this OVNKubeConfig is mapped to it.")
+        return Standing(host.name, "", HostStage.NOT_SERVED, "No DPU of this OVNKubeConfig is mapped to it.")
     if wait := next(steps.wait_for_dpu_pod(dpu), None) or next(steps.wait_for_node(host), None):
-        return Standing(host.name, dpu_name, Stage.NOT_SERVED, wait.message)
+        return Standing(host.name, dpu_name, HostStage.NOT_SERVED, wait.message)
     unverified = "It has not passed its verification. Run its hand-over again." if host.is_unverified else ""
-    return Standing(host.name, dpu_name, Stage.SERVED, f"{unverified} {missing}".strip())
+    return Standing(host.name, dpu_name, HostStage.SERVED, f"{unverified} {missing}".strip())
 
 
 def describe(host: HostState) -> str:
     """Describe the host's progress and the state of its network."""
     stage = {
-        Progress.HANDING_OVER.value: "is partly handed over",
-        Progress.TAKING_BACK.value: "is partly taken back",
+        HostProgress.HANDING_OVER.value: "is partly handed over",
+        HostProgress.TAKING_BACK.value: "is partly taken back",
     }.get(host.progress, "is not in a transition")
     marks = [*(["cordoned"] if host.cordoned else []), *(["tainted"] if host.tainted else [])]
     marks.append("Ready" if is_ready(host.node) else "not Ready")

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.names import OFFLOAD_REF, UNVERIFIED
 from dpu_operator.hosts.plan.tenant_objects import RESOURCE_KEY, management_functions, offload
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import condition, dig, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import is_held

@@ -18,15 +18,15 @@ from dpu_operator.hosts.plan.state import (
     ServingDpu,
     hosts_using_dpus,
 )
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.reasons import Course
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR
-from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, PROGRESS, Progress
+from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, PROGRESS, HostProgress
 from dpu_operator.plan.pods import crashes, symptoms
 from dpu_operator.plan.tenant.topology import detect
-from dpu_operator.reasons import Course
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +89,7 @@ def node_patch(
     return {"metadata": metadata, "spec": spec or {}}
 
 
-def begin(host: HostState, progress: Progress, annotations: Obj | None = None) -> Iterator[Action]:
+def begin(host: HostState, progress: HostProgress, annotations: Obj | None = None) -> Iterator[Action]:
     """Record the direction on the Node, and keep the host cordoned and tainted until the transition finishes."""
     closed = {"unschedulable": True, "taints": [*_other_taints(host), TAINT]}
     not_empty = {EMPTIED_FOR: None}  # pods may have arrived while it was schedulable
@@ -102,7 +102,7 @@ def begin(host: HostState, progress: Progress, annotations: Obj | None = None) -
         yield Action(f"Cordon {host.name} again.", node_patch(host, annotations=not_empty, spec=closed))
 
 
-def finish(host: HostState, progress: Progress, *, keep_taint: bool, annotations: Obj | None = None) -> Action:
+def finish(host: HostState, progress: HostProgress, *, keep_taint: bool, annotations: Obj | None = None) -> Action:
     """Return the last step, which records the result and restores the cordon as it was before the transition."""
     keep_cordon = KEEP_CORDON in host.annotations
     spec = {"unschedulable": keep_cordon or None, "taints": [*_other_taints(host), *([TAINT] if keep_taint else [])]}

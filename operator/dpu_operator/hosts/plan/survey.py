@@ -10,10 +10,11 @@ from dpu_operator.hosts.plan import hand_over
 from dpu_operator.hosts.plan.mapped import serving_dpus
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import ServingDpu, network_label
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import labels_of, map_at, name_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import natural
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes.host_label import (
     EVICTED,
@@ -21,11 +22,10 @@ from dpu_operator.plan.nodes.host_label import (
     MOVED_BY,
     POOL_LABEL,
     PROGRESS,
-    Progress,
+    HostProgress,
     hosts_command,
     is_in_transition,
 )
-from dpu_operator.reasons import Reason
 
 
 class Direction(enum.StrEnum):
@@ -79,7 +79,7 @@ class Rules:
             return Direction.TAKE_BACK if marks or is_in_transition(node) or self.is_under_way(node) else None
         if self.is_under_way(node):
             return _recorded_direction(node)
-        is_handed_over = len(marks) == 2 and _notes(node).get(PROGRESS) in (None, Progress.HANDED_OVER)
+        is_handed_over = len(marks) == 2 and _notes(node).get(PROGRESS) in (None, HostProgress.HANDED_OVER)
         return Direction.HAND_OVER if self.settings.selects(node) and not is_handed_over else None
 
     def is_under_way(self, node: Obj) -> bool:
@@ -94,7 +94,7 @@ class Rules:
         if is_in_transition(node):
             again = hosts_command(_recorded_direction(node).verb, name)
             return f"{mover} is moving {name}. If that was interrupted, run {again}."
-        if _notes(node).get(PROGRESS) == Progress.TAKEN_BACK and name not in self.settings.take_back:
+        if _notes(node).get(PROGRESS) == HostProgress.TAKEN_BACK and name not in self.settings.take_back:
             forget = f"`kubectl annotate node {quoted(name)} {PROGRESS}-`"
             return f"{mover} has taken {name} back. To have it handed over again, run {forget} in the tenant."
         return ""
@@ -150,5 +150,5 @@ def _notes(node: Obj) -> Obj:
 
 
 def _recorded_direction(node: Obj) -> Direction:
-    back = _notes(node).get(PROGRESS) in (Progress.TAKING_BACK, Progress.TAKEN_BACK)
+    back = _notes(node).get(PROGRESS) in (HostProgress.TAKING_BACK, HostProgress.TAKEN_BACK)
     return Direction.TAKE_BACK if back else Direction.HAND_OVER

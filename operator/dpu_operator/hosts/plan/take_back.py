@@ -14,7 +14,7 @@ from dpu_operator.hosts.plan.steps import Action, Phase, Step, Wait, phase
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import BGP_LABEL, Progress, is_in_transition
+from dpu_operator.plan.nodes.host_label import BGP_LABEL, HostProgress, is_in_transition
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 from dpu_operator.plan.tenant.topology import detect
@@ -44,7 +44,8 @@ def phases(host: HostState) -> list[Phase]:
     key, pool = host.network_label[0], machine_config.own_pool(host)
     found = [
         phase(
-            f"Cordon and taint {host.name}", steps.begin(host, Progress.TAKING_BACK, workloads.eviction_record(host))
+            f"Cordon and taint {host.name}",
+            steps.begin(host, HostProgress.TAKING_BACK, workloads.eviction_record(host)),
         ),
         phase("Evict its pods, and those of DaemonSets last", workloads.drain(host) if key in host.labels else ()),
         phase(f"Remove the label {key} and the annotations for its DPU", _remove_label(host)),
@@ -105,7 +106,7 @@ def _wait_until_ready(host: HostState) -> Iterator[Wait]:
 
 def _finish(host: HostState) -> Action:
     records = dict.fromkeys((OWN_CHASSIS_ID, REMOVED_CHASSIS_ID))
-    last = steps.finish(host, Progress.TAKEN_BACK, keep_taint=False, annotations=records)
+    last = steps.finish(host, HostProgress.TAKEN_BACK, keep_taint=False, annotations=records)
     removed = text_at(host.annotations, REMOVED_CHASSIS_ID)
     advice = _stale_chassis_advice(host, removed) if removed not in ("", host.annotations.get(CHASSIS_ID)) else ""
     message = f"{last.message} Its chassis ID has changed. {advice}" if advice else last.message

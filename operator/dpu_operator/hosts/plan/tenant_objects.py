@@ -16,8 +16,8 @@ from dpu_operator.hosts.plan.names import (
     PREFIX,
     SRIOV_CONFIG_REF,
 )
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, list_at, map_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import FIELD_MANAGER, RESOURCE_ANNOTATION, Ref
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import IGNITION_VERSION, ROLE_LABEL, TreeFile, file_entry

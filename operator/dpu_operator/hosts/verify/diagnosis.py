@@ -4,8 +4,8 @@ import enum
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from dpu_operator.hosts.verify.plan import LABEL, Check, Layout
-from dpu_operator.kinds import Obj
+from dpu_operator.hosts.verify.plan import LABEL, Check, Participants
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted
 from dpu_operator.model.shell import quoted
 
@@ -57,7 +57,7 @@ class Flows:
     """Why they could not be counted."""
 
 
-def traffic_lines(layout: Layout, traffic: Traffic) -> Iterator[Line]:
+def traffic_lines(layout: Participants, traffic: Traffic) -> Iterator[Line]:
     """Yield a line for each check of traffic, or only one if the pods did not run."""
     if traffic.problem:
         yield Line(Check.PODS, Outcome.FAILED, f"{traffic.problem} See `dpu-operator explain {quoted(layout.host)}`.")
@@ -92,7 +92,7 @@ def _policy_advice(check: Check, result: Obj, traffic: Traffic) -> str:
     )
 
 
-def _paths(layout: Layout) -> dict[Check, str]:
+def _paths(layout: Participants) -> dict[Check, str]:
     return {
         Check.WORKER: f"To a pod on {layout.worker}",
         Check.OTHER_HOST: f"To a pod on {layout.other_host}",
@@ -104,7 +104,7 @@ def _paths(layout: Layout) -> dict[Check, str]:
     }
 
 
-def _cause(check: Check, result: Obj, layout: Layout, traffic: Traffic) -> str:
+def _cause(check: Check, result: Obj, layout: Participants, traffic: Traffic) -> str:
     restart = f"Delete the ovnkube-node pod of {layout.host}'s DPU, so that it restarts."
     match check:
         case Check.WORKER:

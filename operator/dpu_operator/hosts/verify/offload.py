@@ -4,10 +4,10 @@ import json
 import re
 
 from dpu_operator.hosts.verify.diagnosis import Flows
-from dpu_operator.kinds import POD, Obj
 from dpu_operator.kube import output
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.model.fields import dig, name_of, text_at
+from dpu_operator.model.kinds import POD, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import OPERAND_SELECTOR
 

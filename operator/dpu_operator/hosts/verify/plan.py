@@ -9,11 +9,11 @@ from dpu_operator.hosts.plan.names import ATTACHMENT_REF, PODS, PREFIX
 from dpu_operator.hosts.plan.state import hosts_using_dpus
 from dpu_operator.hosts.plan.virtual_functions import NETWORK
 from dpu_operator.hosts.verify.probe import PORT
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.model.fields import creation_time, dig, full_name, is_ready, list_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL
-from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, ordinary_workers
+from dpu_operator.plan.nodes.host_label import PROGRESS, HostProgress, ordinary_workers
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID
 from dpu_shared.errors import UserError
@@ -61,7 +61,7 @@ class Check(enum.StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Layout:
+class Participants:
     """The tenant nodes that take part, and what the pods and the messages need to know about them."""
 
     host: str
@@ -81,7 +81,7 @@ class Layout:
     account: str = NAME
 
 
-def choose(tenant: TenantCluster, host: str) -> Layout:
+def choose(tenant: TenantCluster, host: str) -> Participants:
     """Choose the peers of a host: the first ordinary worker and the first other host that are in service.
 
     Raises:
@@ -104,7 +104,7 @@ def choose(tenant: TenantCluster, host: str) -> Layout:
             "The tenant's DaemonSet ovnkube-node, whose image the pods use, can't be read.",
             "Use the kubeconfig of the tenant's administrator, and check spec.tenantNamespace.",
         )
-    return Layout(
+    return Participants(
         host=host,
         host_address=_address(nodes[host]),
         chassis_id=text_at(nodes[host], "metadata", "annotations", CHASSIS_ID),
@@ -142,13 +142,16 @@ def existing_node_ports(services: Iterable[Obj]) -> dict[str, int]:
 
 def _first_in_service(nodes: Mapping[str, Obj], names: Collection[str]) -> str:
     def is_in_service(node: Obj) -> bool:
-        moving = text_at(node, "metadata", "annotations", PROGRESS) in (Progress.HANDING_OVER, Progress.TAKING_BACK)
+        moving = text_at(node, "metadata", "annotations", PROGRESS) in (
+            HostProgress.HANDING_OVER,
+            HostProgress.TAKING_BACK,
+        )
         return is_ready(node) and not moving and not dig(node, "spec", "unschedulable")
 
     return min((name for name in names if is_in_service(nodes[name])), default="")
 
 
-def _metadata(layout: Layout, name: str, labels: Mapping[str, str] | None = None) -> Obj:
+def _metadata(layout: Participants, name: str, labels: Mapping[str, str] | None = None) -> Obj:
     return {"name": name, "labels": {**_COMMON_LABELS, **(labels or {}), **layout.labels, LABEL: name}}
 
 
@@ -161,13 +164,13 @@ def namespace(labels: Mapping[str, str], name: str) -> Obj:
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
 
 
-def service_account(layout: Layout) -> Obj:
+def service_account(layout: Participants) -> Obj:
     """Return the pods' account. The default one may be created late, and some policies forbid its use."""
     metadata = _metadata(layout, NAME)
     return {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata, "automountServiceAccountToken": False}
 
 
-def network_policy(layout: Layout) -> Obj:
+def network_policy(layout: Participants) -> Obj:
     """Return a policy that allows the probe's traffic, in case the tenant denies traffic in new namespaces.
 
     It names no peers: a NodePort translates the source address, and existing NodePorts lead to any pod and port.
@@ -182,13 +185,13 @@ def network_policy(layout: Layout) -> Obj:
     return {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec}
 
 
-def service(layout: Layout, pod: str, kind: str) -> Obj:
+def service(layout: Participants, pod: str, kind: str) -> Obj:
     """Return a Service of this type, with the name of the pod behind it. It does not wait for readiness probes."""
     spec = {"type": kind, "selector": {LABEL: pod}, "ports": [{"port": PORT}], "publishNotReadyAddresses": True}
     return {"apiVersion": "v1", "kind": "Service", "metadata": _metadata(layout, pod), "spec": spec}
 
 
-def servers(layout: Layout, probe: str, *, cluster_ip: str) -> list[Obj]:
+def servers(layout: Participants, probe: str, *, cluster_ip: str) -> list[Obj]:
     """Return the server pods. `probe` is the probe's source, and `cluster_ip` that of the worker's Service."""
     wanted = [(HOST_SERVER, layout.host, cluster_ip), (WORKER_SERVER, layout.worker, "")]
     wanted += [(PEER_SERVER, layout.other_host, "")] if layout.other_host else []
@@ -196,7 +199,7 @@ def servers(layout: Layout, probe: str, *, cluster_ip: str) -> list[Obj]:
 
 
 def clients(
-    layout: Layout,
+    layout: Participants,
     probe: str,
     *,
     space: str,
@@ -228,7 +231,7 @@ def clients(
     ]
 
 
-def _pod(layout: Layout, name: str, node: str, arguments: list[str]) -> Obj:
+def _pod(layout: Participants, name: str, node: str, arguments: list[str]) -> Obj:
     """Return a pod that bypasses the scheduler, so that it also runs on a cordoned host."""
     on_host = node in layout.served
     resources = {"cpu": "100m", "memory": "64Mi", "ephemeral-storage": "16Mi"}

@@ -4,10 +4,19 @@ from collections.abc import Collection, Iterator
 
 from dpu_operator.hosts.verify import plan
 from dpu_operator.hosts.verify.plan import Check
-from dpu_operator.kinds import ADMIN_POLICY, BASELINE_POLICY, EGRESS_FIREWALL, NAMESPACE, NETWORK_POLICY, POD, Kind, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of
+from dpu_operator.model.kinds import (
+    ADMIN_POLICY,
+    BASELINE_POLICY,
+    EGRESS_FIREWALL,
+    NAMESPACE,
+    NETWORK_POLICY,
+    POD,
+    Kind,
+    Obj,
+)
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.selectors import matches
 from dpu_operator.observe.once import listed

@@ -12,10 +12,10 @@ from importlib import resources
 from dpu_operator.hosts.verify import plan, policies
 from dpu_operator.hosts.verify.admission import POLL_SECONDS, RejectedError, create
 from dpu_operator.hosts.verify.diagnosis import Traffic
-from dpu_operator.hosts.verify.plan import HOST_SERVER, PEER_SERVER, WORKER_SERVER, Layout
-from dpu_operator.kinds import EVENT, NAMESPACE, NETWORK_POLICY, POD, SERVICE, SERVICE_ACCOUNT, Obj
+from dpu_operator.hosts.verify.plan import HOST_SERVER, PEER_SERVER, WORKER_SERVER, Participants
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.model.fields import creation_time, dig, list_at, name_of, parse_time, text_at
+from dpu_operator.model.kinds import EVENT, NAMESPACE, NETWORK_POLICY, POD, SERVICE, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.delivery.pool_state import quotable
 from dpu_operator.plan.maintenance.pods import has_ended
@@ -23,7 +23,7 @@ from dpu_shared import console
 
 
 @contextlib.asynccontextmanager
-async def temporary_namespace(tenant: Cluster, layout: Layout) -> AsyncIterator[str]:
+async def temporary_namespace(tenant: Cluster, layout: Participants) -> AsyncIterator[str]:
     """Create a namespace, and delete it after the block, also if the block is cancelled."""
     await _delete_abandoned(tenant)
     # The name is chosen here, so that the namespace can be deleted even if the response to its creation is lost.
@@ -54,7 +54,7 @@ def probe_source() -> str:
     return resources.files(__package__).joinpath("probe.py").read_text(encoding="utf-8")
 
 
-async def send(tenant: Cluster, space: str, layout: Layout, *, timeout: float) -> Traffic:
+async def send(tenant: Cluster, space: str, layout: Participants, *, timeout: float) -> Traffic:
     """Start the servers, then run the clients, and return their results. The servers keep running.
 
     Args:
@@ -108,7 +108,7 @@ async def send(tenant: Cluster, space: str, layout: Layout, *, timeout: float) -
     )
 
 
-async def _create_node_port(tenant: Cluster, space: str, layout: Layout) -> tuple[int | None, str]:
+async def _create_node_port(tenant: Cluster, space: str, layout: Participants) -> tuple[int | None, str]:
     """Return the NodePort of the host's server, or None and the reason if the tenant does not allow one."""
     try:
         service = await create(tenant, SERVICE, space, plan.service(layout, HOST_SERVER, "NodePort"))

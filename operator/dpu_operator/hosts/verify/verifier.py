@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from dpu_operator.hosts.plan.mapped import find_hosts
 from dpu_operator.hosts.verify import diagnosis, offload, plan, traffic
 from dpu_operator.hosts.verify.diagnosis import Flows, Line
-from dpu_operator.kinds import POD
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import POD
 from dpu_operator.model.objects import Ref
 from dpu_shared.host_config import HostConfig, Offload
 

@@ -25,13 +25,13 @@ from urllib.parse import quote
 import yaml
 from yarl import URL
 
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.kubeconfig import certificates, vetting
 from dpu_operator.kube.kubeconfig.own_cluster import in_a_pod, pod_access, pod_namespace
-from dpu_operator.kube.login import Credential, Login
+from dpu_operator.kube.login import Login, LoginCredential
 from dpu_operator.kube.proxies import read_proxies
 from dpu_operator.model.fields import list_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_shared import kubeconfig
 from dpu_shared.errors import UserError
 
@@ -87,7 +87,7 @@ class _Source:
         with _LOADING, _reported_for(self._selected["files"]):
             return _load(self._selected["cluster"], self._user, lasting=lasting)
 
-    def reload(self) -> Credential:
+    def reload(self) -> LoginCredential:
         """Run the plugin again, or pick up a new login from the kubeconfig."""
         if (user := self._read_user()) and user != self._selected["user"]:
             self._selected["user"], self._user = user, copy.deepcopy(user)
@@ -107,8 +107,8 @@ class _Source:
         return None
 
 
-def _credential(access: Access) -> Credential:
-    return Credential(access.auth_scheme, access.token, access.pair_pem, access.tls_context(), access.expires)
+def _credential(access: Access) -> LoginCredential:
+    return LoginCredential(access.auth_scheme, access.token, access.pair_pem, access.tls_context(), access.expires)
 
 
 def _local_uses(user: Obj) -> Iterator[str]:

@@ -8,12 +8,12 @@ every minute.
 import asyncio
 from collections.abc import Callable
 
-from dpu_operator.kinds import ROLE_BINDING
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import WATCH_SECONDS
 from dpu_operator.model.clusters import Visibility
+from dpu_operator.model.kinds import ROLE_BINDING
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.credentials import account_of
 from dpu_operator.observe.watches.group import WatchGroup

@@ -3,7 +3,6 @@
 import asyncio
 import dataclasses
 
-from dpu_operator.kinds import NODE, Kind
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.concurrency import map_concurrently
@@ -11,6 +10,7 @@ from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
 from dpu_operator.model.clusters import DpuPermissions, RequiredPermissions
+from dpu_operator.model.kinds import NODE, Kind
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
 

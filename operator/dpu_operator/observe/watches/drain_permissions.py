@@ -1,12 +1,12 @@
 """Checks whether the operator's kubeconfig has the permissions to drain a tenant's host."""
 
-from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Kind
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
 from dpu_operator.model.clusters import DrainPermissions, Visibility
+from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Kind
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.once import listed
 from dpu_operator.plan.maintenance.reboots import EVICT

@@ -5,12 +5,12 @@ import operator
 from collections import defaultdict
 from collections.abc import Callable
 
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.budget import MEMORY_PER_HOST, Share
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import REFUSAL_DELAY, ListWatch
 from dpu_operator.model.clusters import UNSEEN, Seen
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing, Source
 from dpu_operator.observe.watches.object_store import ObjectStore

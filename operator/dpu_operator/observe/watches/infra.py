@@ -2,10 +2,19 @@
 
 from collections.abc import Callable, Sequence
 
-from dpu_operator.kinds import API_SERVER, DAEMON_SET, MACHINE_CONFIG, MACHINE_CONFIG_POOL, NAMESPACE, NODE, Kind, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.model.kinds import (
+    API_SERVER,
+    DAEMON_SET,
+    MACHINE_CONFIG,
+    MACHINE_CONFIG_POOL,
+    NAMESPACE,
+    NODE,
+    Kind,
+    Obj,
+)
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing, Source
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, infra_node, namespace, same_node

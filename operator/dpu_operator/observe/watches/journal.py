@@ -2,8 +2,8 @@
 
 from collections.abc import Container
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Change
+from dpu_operator.model.kinds import Obj
 
 MOST = 200
 """Maximum objects in a journal. Each entry keeps an old version in memory, and every reader processes it."""

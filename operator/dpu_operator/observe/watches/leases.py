@@ -5,9 +5,9 @@ They are read on demand instead of being watched, because each DPU renews its Le
 
 import asyncio
 
-from dpu_operator.kinds import LEASE, Obj
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.model.clusters import LinkState
+from dpu_operator.model.kinds import LEASE, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import health_lease
 from dpu_operator.observe.watches.tenant import TenantWatches

@@ -8,10 +8,10 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import aclosing, suppress
 from typing import NamedTuple
 
-from dpu_operator.kinds import Obj
 from dpu_operator.kube.budget import OverBudget, Share, estimate_memory
 from dpu_operator.kube.listwatch import Broken, Changed, Event, Listed, ListWatch
 from dpu_operator.model.clusters import Seen, Visibility
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.watches.journal import Journal
 

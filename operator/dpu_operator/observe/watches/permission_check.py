@@ -16,7 +16,7 @@ AGAIN_CAP = 600.0
 """The longest interval between checks while the tenant is unreachable."""
 
 
-class Result(Protocol):
+class PermissionResult(Protocol):
     """What a check has found."""
 
     @property
@@ -25,7 +25,7 @@ class Result(Protocol):
 
 
 N = TypeVar("N")
-R = TypeVar("R", bound=Result)
+R = TypeVar("R", bound=PermissionResult)
 
 
 class PermissionCheck(Generic[N, R]):

@@ -4,10 +4,10 @@ import sys
 import time
 from collections.abc import Callable, Iterable
 
-from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIGURATION, Obj
 from dpu_operator.kube.client import ApiError, ClusterError
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import list_at, map_at, name_of
+from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIGURATION, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, Ref
 from dpu_operator.observe.clusters import Listing
 from dpu_operator.observe.scope import disruption_policy

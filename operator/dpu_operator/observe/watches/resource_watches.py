@@ -7,7 +7,6 @@ import functools
 from collections.abc import Callable, Iterable, Mapping
 from typing import Protocol
 
-from dpu_operator.kinds import CONFIG_MAP, NODE, POD, SECRET, Kind, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.model.clusters import (
@@ -24,6 +23,7 @@ from dpu_operator.model.clusters import (
     Visibility,
 )
 from dpu_operator.model.fields import full_name, text_at
+from dpu_operator.model.kinds import CONFIG_MAP, NODE, POD, SECRET, Kind, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import HostWork, Patch, TenantPlan
 from dpu_operator.observe import clusters, credentials, once
@@ -54,7 +54,7 @@ SUSPENSION = 60.0
 """Seconds for which a tenant is not read after it has exceeded its budget, unless its kubeconfig changes."""
 
 
-class Shared(Protocol):
+class WatchContext(Protocol):
     """The state that the controller shares with the reconcilers of all resources."""
 
     cluster: Cluster
@@ -87,7 +87,7 @@ class ResourceWatches:
 
     def __init__(
         self,
-        controller: Shared,
+        controller: WatchContext,
         uid: str,
         *,
         on_infra: Callable[[Kind, Obj | None], None],

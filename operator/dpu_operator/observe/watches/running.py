@@ -4,8 +4,8 @@ from collections import Counter
 from collections.abc import Callable, Container, Iterable
 from typing import NamedTuple
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import labels_of, map_at, name_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.observe.watches.journal import Journal
 from dpu_operator.plan.delivery import pool_state
 

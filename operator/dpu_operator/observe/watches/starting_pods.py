@@ -3,10 +3,10 @@
 import asyncio
 from collections.abc import Callable
 
-from dpu_operator.kinds import POD, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.model.kinds import POD, Obj
 from dpu_operator.model.objects import STARTING
 from dpu_operator.observe.scope import host_pod
 

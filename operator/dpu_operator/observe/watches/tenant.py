@@ -5,18 +5,18 @@ import dataclasses
 import functools
 from collections.abc import Callable, Iterable
 
-from dpu_operator.kinds import NETWORK_ATTACHMENT, NODE, POD, SRIOV_NODE_STATE, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.clusters import Credential, OvnNetwork, TenantCluster, TenantKey, TenantLink, Visibility
+from dpu_operator.model.kinds import NETWORK_ATTACHMENT, NODE, POD, SRIOV_NODE_STATE, Obj
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import clusters, networks
 from dpu_operator.observe.bluefield_cards import card_macs, card_state
 from dpu_operator.observe.clusters import Listing
 from dpu_operator.observe.scope import HOST_OVNKUBE_SELECTOR, OPTIONAL, REQUIRED, host_ovnkube_pod, tenant_node
 from dpu_operator.observe.watches.account import OwnAccount
-from dpu_operator.observe.watches.drains import DrainWatches
+from dpu_operator.observe.watches.drained_hosts import DrainWatches
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.plan.ovnkube.tenant_copies import COPIED
 

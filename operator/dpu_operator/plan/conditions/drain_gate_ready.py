@@ -2,15 +2,15 @@
 
 from collections.abc import Mapping, Sequence
 
-from dpu_operator.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.health import Fact
+from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.pods import rollout
-from dpu_operator.reasons import Reason
 
 TYPE = "DrainGateReady"
 TOPOLOGY = "machineconfiguration.openshift.io/controlPlaneTopology"

@@ -4,6 +4,7 @@ from typing import NamedTuple
 
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import (
     drain_gate_ready,
     host_drain_proceeds,
@@ -21,7 +22,6 @@ from dpu_operator.plan.conditions import (
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.health import drains, host_pods, mapping, records
 from dpu_operator.plan.health.findings import Findings
-from dpu_operator.reasons import Reason
 
 
 class Evaluation(NamedTuple):

@@ -6,8 +6,8 @@ from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.health import Fact
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import counted
+from dpu_operator.model.reasons import Course, Reason, known_reason
 from dpu_operator.plan.health import drains
-from dpu_operator.reasons import Course, Reason, known_reason
 
 TYPE = "HostDrainProceeds"
 _ORDER = (

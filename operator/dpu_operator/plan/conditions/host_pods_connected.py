@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from dpu_operator.model.health import Health, State, Subject, worst
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import Course, Reason, known_reason
 from dpu_operator.plan.health.host_pods import NAMED
-from dpu_operator.reasons import Course, Reason, known_reason
 
 TYPE = "HostPodsConnected"
 

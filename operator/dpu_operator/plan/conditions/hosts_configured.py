@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.plan.reports import HOST_REMEDIES
-from dpu_operator.reasons import Reason, known_reason
 
 TYPE = "HostsConfigured"
 

@@ -3,17 +3,17 @@
 import dataclasses
 import datetime as dt
 
-from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, Seen, Visibility
 from dpu_operator.model.fields import map_at, name_of, text_at
+from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.planned import Condition, Problem, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.ovnkube_ready import of_daemon_set
 from dpu_operator.plan.delivery import agent_daemonset, agent_rollout, disruption, pool_stall, pool_state
 from dpu_operator.plan.delivery.conflict import pool_name
 from dpu_operator.plan.delivery.machineconfig import ROLE_LABEL, labels, missing_in, ref_of
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.reasons import Reason
 
 TYPE = "MachineConfigApplied"
 GRACE_PERIOD = dt.timedelta(minutes=5)
@@ -130,7 +130,7 @@ def absent(seen: Seen, what: str, reason: Reason, remedy: str) -> Condition:
     return _unknown(Reason.NOT_OBSERVED_YET, f"{what} has not been read yet. Wait a moment.")
 
 
-def _with_disruption(condition: Condition, outcome: disruption.Outcome | None) -> Condition:
+def _with_disruption(condition: Condition, outcome: disruption.Impact | None) -> Condition:
     """Append to the message how the pending change will disrupt the DPUs."""
     return (
         dataclasses.replace(condition, message=f"{condition.message} {outcome.description}") if outcome else condition

@@ -6,10 +6,10 @@ from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.health import Fact, State, severity
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.plan.health.mapping import as_fact
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
-from dpu_operator.reasons import Reason, known_reason
 
 TYPE = "NodesMapped"
 NODE_REASONS = (

@@ -3,18 +3,18 @@
 import dataclasses
 from collections.abc import Sequence
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.diff import differs, is_ours
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import admission, rollout
-from dpu_operator.plan.pods.waiting import Wait
-from dpu_operator.reasons import Reason
+from dpu_operator.plan.pods.waiting import UnreadyDpu
 
 TYPE = "OvnKubeReady"
 SETTINGS_REASONS = (Reason.TENANT_SETTINGS_MALFORMED, Reason.MTU_TOO_SMALL)
@@ -80,7 +80,7 @@ def of_daemon_set(
     *,
     problem: Problem | None = None,
     foreign: Sequence[Ref] = (),
-    waits: Sequence[Wait] = (),
+    waits: Sequence[UnreadyDpu] = (),
     note: str = "",
     follow: str = "The rollout continues when these serve their hosts.",
 ) -> Condition:
@@ -125,12 +125,12 @@ def of_daemon_set(
     return dataclasses.replace(result, message=f"{result.message} {note}") if note else result
 
 
-def ready_pods(live: Obj | None, owner: str, waits: Sequence[Wait]) -> int:
+def ready_pods(live: Obj | None, owner: str, waits: Sequence[UnreadyDpu]) -> int:
     """Return the number of ready pods on Ready nodes, or 0 if the DaemonSet is not ours."""
     return _count_ready(live, waits) if live is not None and is_ours(live, owner) else 0
 
 
-def _count_ready(live: Obj, waits: Sequence[Wait]) -> int:
+def _count_ready(live: Obj, waits: Sequence[UnreadyDpu]) -> int:
     return max(0, _count(live, "numberReady") - sum(wait.stale for wait in waits))
 
 
@@ -138,7 +138,7 @@ def _count(live: Obj | None, field: str) -> int:
     return int(map_at(live, "status").get(field) or 0)
 
 
-def _check_pods(live: Obj, waits: Sequence[Wait], follow: str) -> Condition:
+def _check_pods(live: Obj, waits: Sequence[UnreadyDpu], follow: str) -> Condition:
     name = name_of(live)
     wanted, updated = _count(live, "desiredNumberScheduled"), _count(live, "updatedNumberScheduled")
     ready = _count_ready(live, waits)
@@ -173,7 +173,7 @@ def _check_pods(live: Obj, waits: Sequence[Wait], follow: str) -> Condition:
     return _ready(Truth.TRUE, Reason.READY, message)
 
 
-def _check_stopped(live: Obj, waits: Sequence[Wait]) -> Condition | None:
+def _check_stopped(live: Obj, waits: Sequence[UnreadyDpu]) -> Condition | None:
     """Return a condition if the rollout has stopped because an updated DPU does not serve its host.
 
     Normally the operator pauses the rollout. Until it has, the DaemonSet controller stops when maxUnavailable pods are
@@ -197,7 +197,7 @@ def _check_stopped(live: Obj, waits: Sequence[Wait]) -> Condition | None:
     )
 
 
-def _describe_waits(waits: Sequence[Wait]) -> str:
+def _describe_waits(waits: Sequence[UnreadyDpu]) -> str:
     """Describe the first DPU that is not ready, name those with the same reason, and count the rest."""
     first = waits[0]
     same = [wait.dpu for wait in waits[1:] if wait.reason == first.reason]
@@ -210,7 +210,7 @@ def _describe_waits(waits: Sequence[Wait]) -> str:
     return text
 
 
-def _describe(wait: Wait) -> str:
+def _describe(wait: UnreadyDpu) -> str:
     return f"{wait.dpu}: {wait.what}. {wait.remedy}."
 
 

@@ -1,9 +1,9 @@
 """The conditions of an OVNKubeConfig whose reconcile has raised an unexpected exception."""
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import list_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, Truth
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 
 
 def conditions(config: Obj, exception: str) -> tuple[Condition, ...]:

@@ -3,79 +3,55 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dpu_operator.kinds import DAEMON_SET, Obj
-from dpu_operator.model.clusters import InfraCluster, Visibility
-from dpu_operator.model.fields import map_at, name_of, text_at
+from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.planned import Delete, Patch, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.conditions.machine_config_applied import absent
 from dpu_operator.plan.delivery import agent_daemonset, pool_stall, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, pool_name
 from dpu_operator.plan.delivery.machineconfig import machine_config_name, ref_of
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.reasons import Reason
-
-SKIP_WAIT_ANNOTATION = "dpu.openshift.io/skip-pool-wait"
-"""Set to `true` on an OVNKubeConfig that is being deleted to stop waiting for its pool."""
+from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION, skips_wait
 
 
 @dataclass(frozen=True, slots=True)
-class Removal:
+class RemovalProgress:
     """Whether the finalizer can be removed, and the message to show until then."""
 
     done: bool
     message: str
 
 
-def removal(infra: InfraCluster) -> Removal:
+def removal(infra: InfraCluster) -> RemovalProgress:
     """Check whether our MachineConfig is gone from the pool's machines, so that the finalizer can be removed.
 
     Removing the MachineConfig reboots each DPU, and the resource stays until then to report the progress. If the wait
     might never end, the message explains how to skip it.
     """
     if infra.delivery == DAEMON_SET:
-        return Removal(done=True, message=f"{agent_daemonset.ref_of(infra)} is deleted with this OVNKubeConfig.")
+        return RemovalProgress(
+            done=True, message=f"{agent_daemonset.ref_of(infra)} is deleted with this OVNKubeConfig."
+        )
     ref, pool, live = ref_of(infra), infra.pool.object, infra.live.get(ref_of(infra))
     if conflict(infra) is not None or (live is not None and not is_ours(live, infra.owner)):
-        return Removal(done=True, message=f"{ref} does not belong to this OVNKubeConfig, so it is kept.")
+        return RemovalProgress(done=True, message=f"{ref} does not belong to this OVNKubeConfig, so it is kept.")
     if live is not None:
         return _wait(f"{ref} is being deleted. The pool then has to remove it from its machines.")
     if not infra.live_complete:
         return _wait(f"{ref} has not been read yet. Wait a moment.")
-    if _skips_wait(infra):
-        return Removal(
+    if skips_wait(infra):
+        return RemovalProgress(
             done=True, message=f"{ref} is deleted. The wait for the pool is skipped, as the annotation requests."
         )
     if pool is None:
         missing = absent(
             infra.pool, f"MachineConfigPool {pool_name(infra.config)}", Reason.POOL_NOT_FOUND, "Nothing is left to do."
         )
-        return Removal(done=missing.status is Truth.FALSE, message=missing.message)
+        return RemovalProgress(done=missing.status is Truth.FALSE, message=missing.message)
     return _check_pool_cleared(infra, pool)
-
-
-def drains_hosts(infra: InfraCluster) -> bool:
-    """Return whether a deletion can drain hosts: the DPUs will reboot, and the finalizer waits for them.
-
-    That is impossible in a terminating namespace, because the kubeconfig is deleted with it.
-    """
-    live = infra.live.get(ref_of(infra))
-    return not (
-        infra.delivery == DAEMON_SET
-        or text_at(infra.namespace_object.object, "metadata", "deletionTimestamp")
-        or conflict(infra) is not None
-        or (live is not None and not is_ours(live, infra.owner))
-        or _skips_wait(infra)
-        or infra.pool.visibility in (Visibility.ABSENT, Visibility.UNSERVED)
-    )
-
-
-def retired(infra: InfraCluster) -> frozenset[str]:
-    """Return the DPUs that have rebooted without the deleted MachineConfig. The others still serve their hosts."""
-    pool, ours = infra.pool.object, machine_config_name(pool_name(infra.config))
-    if not infra.deleting or pool is None or not infra.live_complete or ref_of(infra) in infra.live:
-        return frozenset()
-    return frozenset() if ours in pool_state.sources(pool, "spec") else pool_state.cleared_names(infra, pool, ours)
 
 
 def hosts_wait(infra: InfraCluster, held: Sequence[str]) -> str:
@@ -98,17 +74,13 @@ def gates_wait(deletions: Sequence[Delete], opened: Sequence[Patch]) -> str:
     )
 
 
-def _skips_wait(infra: InfraCluster) -> bool:
-    return map_at(infra.config, "metadata", "annotations").get(SKIP_WAIT_ANNOTATION) == "true"
-
-
 def _skip_hint(infra: InfraCluster) -> str:
     name, space = infra.name, infra.namespace
     annotate = f"oc annotate ovnkubeconfig {quoted(name)} -n {quoted(space)} {SKIP_WAIT_ANNOTATION}=true"
     return f" To skip the wait: `{annotate}`."
 
 
-def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> Removal:
+def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> RemovalProgress:
     name, ours, skip_hint = name_of(pool), machine_config_name(pool_name(infra.config)), _skip_hint(infra)
     if ours in pool_state.sources(pool, "spec"):
         failed = pool_state.condition(pool, "RenderDegraded")
@@ -116,7 +88,7 @@ def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> Removal:
         return _wait(f"Pool {name} still includes the deleted MachineConfig {ours}.{why}{skip_hint}")
     progress = pool_state.cleared(infra, pool, ours)
     if progress.done == progress.total:
-        return Removal(done=True, message=f"No machine of pool {name} runs the MachineConfig {ours} any more.")
+        return RemovalProgress(done=True, message=f"No machine of pool {name} runs the MachineConfig {ours} any more.")
     so_far = (
         f"{progress.total - progress.done} of {progress.total} machines of pool {name} still run the MachineConfig "
         f"{ours}"
@@ -131,5 +103,5 @@ def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> Removal:
     return _wait(f"{so_far}{progress.late and ': '}{progress.late}.{skip_hint}")
 
 
-def _wait(message: str) -> Removal:
-    return Removal(done=False, message=message)
+def _wait(message: str) -> RemovalProgress:
+    return RemovalProgress(done=False, message=message)

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.features.evaluate import Features
@@ -14,7 +14,7 @@ from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods.rollout import Following
-from dpu_operator.plan.pods.waiting import Wait
+from dpu_operator.plan.pods.waiting import UnreadyDpu
 from dpu_operator.plan.tenant.topology import Detection
 from dpu_shared.host_config import HostConfig
 
@@ -48,7 +48,7 @@ class Situation:
     image: ImageChoice
     following: Following
     """The progress of the tenant's upgrade, and the release that the DPUs should run."""
-    waits: tuple[Wait, ...]
+    waits: tuple[UnreadyDpu, ...]
     """The DPUs whose pod is not ready, worst first."""
     maintenance: Maintenance | None
     """The drain state of the DPUs and their hosts, or None if hosts are not drained."""

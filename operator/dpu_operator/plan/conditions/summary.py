@@ -3,13 +3,13 @@
 import datetime as dt
 from collections.abc import Iterable, Sequence
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.health import Health, State, Subject
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import counted
+from dpu_operator.model.reasons import Course, Reason, known_reason
 from dpu_operator.plan.conditions import host_drain_proceeds, ovnkube_ready
 from dpu_operator.plan.pods import waiting
-from dpu_operator.reasons import Course, Reason, known_reason
 
 TYPES = ("Available", "Progressing", "Degraded")
 WARNINGS = (Reason.EXPIRES_SOON, Reason.RENEWAL_FAILED, Reason.VERSION_DIFFERS)

@@ -4,7 +4,7 @@ import datetime as dt
 
 from dpu_operator.model.clusters import LinkState, TenantCluster, TenantLink
 from dpu_operator.model.planned import Condition, Truth
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 
 TYPE = "TenantClusterApiServerUnreachable"
 _CA = (

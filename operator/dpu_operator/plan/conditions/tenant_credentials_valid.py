@@ -14,11 +14,11 @@ from dpu_operator.model.clusters import (
 from dpu_operator.model.fields import labels_of, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant import token_renewal
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
-from dpu_operator.reasons import Reason
 
 TYPE = "TenantCredentialsValid"
 TENANT_RBAC = "`dpu-operator tenant-rbac`"

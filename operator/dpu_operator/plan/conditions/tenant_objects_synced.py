@@ -3,11 +3,11 @@
 from dpu_operator.model.clusters import LinkState
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.planned import Condition, Problem, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.nodes_mapped import NODE_REASONS
 from dpu_operator.plan.conditions.ovnkube_ready import OPERAND_REASONS
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.diff import differs, is_ours
-from dpu_operator.reasons import Reason
 
 TYPE = "TenantObjectsSynced"
 

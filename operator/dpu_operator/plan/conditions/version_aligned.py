@@ -2,10 +2,10 @@
 
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.pods import rollout, waiting
 from dpu_operator.plan.pods.rollout import is_newer
-from dpu_operator.reasons import Reason
 
 TYPE = "VersionAligned"
 

@@ -4,8 +4,8 @@ The host configuration is part of the pod template. Each revision therefore pair
 a change rolls out one DPU at a time.
 """
 
-from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state

@@ -7,17 +7,17 @@ goes down later may have been disconnected by the change itself, so it stops the
 
 import datetime as dt
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import condition, map_at, name_of, parse_time, text_at
+from dpu_operator.model.kinds import Obj
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import differs
 from dpu_operator.plan.objects import stamp
 from dpu_operator.plan.pods.rollout import is_rolling, is_status_current
 from dpu_operator.plan.pods.serving import NOTES_ANNOTATION, Notes, is_not_ready, notes_of
 from dpu_operator.plan.pods.symptoms import shortened
-from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
-from dpu_operator.reasons import Reason
+from dpu_operator.plan.pods.waiting import GRACE_PERIOD, UnreadyDpu
 
 
 def with_update_strategy(rest: Obj, live: Obj | None, infra: InfraCluster) -> Obj:
@@ -37,14 +37,14 @@ def with_update_strategy(rest: Obj, live: Obj | None, infra: InfraCluster) -> Ob
     return _during_rollout(rest, notes, at_once=1 + (len(notes.unwell & away) if is_status_current(live) else 0))
 
 
-def waits(infra: InfraCluster) -> tuple[Wait, ...]:
+def waits(infra: InfraCluster) -> tuple[UnreadyDpu, ...]:
     """Return the DPUs that are down, sorted by name, each with a remedy."""
     label = pool_state.role_label(str(infra.spec["poolName"]))
     found = []
     for node in _away(infra):
         why = text_at(condition(node, "Ready"), "message").rstrip(". ")
         found.append(
-            Wait(
+            UnreadyDpu(
                 name_of(node),
                 Reason.DPU_AWAY,
                 f"its node is not Ready{f' ({shortened(why)})' if why else ''}, so its agent cannot be updated yet",

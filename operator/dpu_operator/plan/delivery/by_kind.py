@@ -1,13 +1,13 @@
 """Selects how the agent is delivered, according to `InfraCluster.delivery`: by MachineConfig or by DaemonSet."""
 
-from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import labels_of, list_at, name_of, text_at
+from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery import agent_daemonset, machineconfig, pool_state
 from dpu_operator.plan.tenant.topology import Detection
-from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 from dpu_shared.host_config import HostConfig
 

@@ -1,11 +1,11 @@
 """Decides which OVNKubeConfig is active if several use the same pool or the same namespace."""
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import full_name, list_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import OWNER_ANNOTATION
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery.machineconfig import ref_of
-from dpu_operator.reasons import Reason
 
 
 def conflict(infra: InfraCluster) -> Obj | None:

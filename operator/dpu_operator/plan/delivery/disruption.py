@@ -11,9 +11,9 @@ import posixpath
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import list_at, map_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import differing
 
@@ -35,7 +35,7 @@ _EFFECTS = {"Reboot": Effect.REBOOTED, "Drain": Effect.DRAINED, "Special": Effec
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class Impact:
     """The effect of a change on each DPU. `because` is a clause that explains it."""
 
     effect: Effect
@@ -54,7 +54,7 @@ class Outcome:
         return f"No DPU is drained or rebooted{by}."
 
 
-def of_update(infra: InfraCluster, pool: Obj) -> Outcome | None:
+def of_update(infra: InfraCluster, pool: Obj) -> Impact | None:
     """Return the effect of the pool's target configuration on the DPUs that do not run it yet, or None if unknown."""
     target = infra.rendered.object
     if target is None:
@@ -63,7 +63,7 @@ def of_update(infra: InfraCluster, pool: Obj) -> Outcome | None:
     return _worst(infra, (_changed(running, target) for running in late))
 
 
-def of_next_render(infra: InfraCluster, pool: Obj, ours: Obj) -> Outcome | None:
+def of_next_render(infra: InfraCluster, pool: Obj, ours: Obj) -> Impact | None:
     """Return the effect of our MachineConfig on the DPUs before the pool has rendered it, or None if unknown."""
     return _worst(infra, (differing(running, ours) for running in _running(infra, pool).values()))
 
@@ -88,25 +88,24 @@ def _changed(old: Obj, new: Obj) -> Iterator[str]:
         yield "keys"
 
 
-def _worst(infra: InfraCluster, changes: Iterable[Iterable[str]]) -> Outcome | None:
+def _worst(infra: InfraCluster, changes: Iterable[Iterable[str]]) -> Impact | None:
     if infra.disruption_policy.visibility is Visibility.UNSEEN:
         return None
     policies = map_at(infra.disruption_policy.object, "status", "nodeDisruptionPolicyStatus", "clusterPolicies")
     each = [
-        max((_outcome(part, policies) for part in parts), key=_effect, default=Outcome(Effect.NONE))
-        for parts in changes
+        max((_outcome(part, policies) for part in parts), key=_effect, default=Impact(Effect.NONE)) for parts in changes
     ]
     return max(each, key=_effect, default=None)
 
 
-def _effect(outcome: Outcome) -> Effect:
+def _effect(outcome: Impact) -> Effect:
     return outcome.effect
 
 
-def _outcome(part: str, policies: Obj) -> Outcome:
+def _outcome(part: str, policies: Obj) -> Impact:
     kind, _, name = part.partition(" ")
     if kind == "field":
-        return Outcome(Effect.REBOOTED, f"a change of {name} always requires a reboot")
+        return Impact(Effect.REBOOTED, f"a change of {name} always requires a reboot")
     if kind == "keys":
         return _by(map_at(policies, "sshkey"), "the SSH keys")
     if kind == "file":
@@ -115,7 +114,7 @@ def _outcome(part: str, policies: Obj) -> Outcome:
         kind, name = "unit", name.partition(".d/")[0]  # a drop-in is a change of its unit
         policy = next((each for each in list_at(policies, "units") if text_at(each, "name") == name), None)
     if policy is None:
-        return Outcome(Effect.REBOOTED, f"no NodeDisruptionPolicy covers {kind} {name}")
+        return Impact(Effect.REBOOTED, f"no NodeDisruptionPolicy covers {kind} {name}")
     return _by(policy, f"{kind} {name}")
 
 
@@ -129,6 +128,6 @@ def _directory(path: str) -> str:
     return posixpath.normpath(path).rstrip("/") + "/"
 
 
-def _by(policy: Obj, what: str) -> Outcome:
+def _by(policy: Obj, what: str) -> Impact:
     effects = [_EFFECTS.get(text_at(action, "type"), Effect.NONE) for action in list_at(policy, "actions")]
-    return Outcome(max(effects, default=Effect.NONE), f"the NodeDisruptionPolicy of {what} specifies that")
+    return Impact(max(effects, default=Effect.NONE), f"the NodeDisruptionPolicy of {what} specifies that")

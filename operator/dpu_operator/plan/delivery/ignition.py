@@ -17,7 +17,7 @@ import zlib
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from dpu_operator.kinds import Obj
+from dpu_operator.model.kinds import Obj
 
 ROLE_LABEL = "machineconfiguration.openshift.io/role"
 VERSIONS = ("3.0.0", "3.1.0", "3.2.0", "3.3.0", "3.4.0", "3.5.0")

@@ -5,14 +5,14 @@ OpenShift's DaemonSet avoids nodes with the DPU label, but MicroShift's runs on 
 
 from collections.abc import Iterable
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import dig, list_at, map_at, name_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery.pool_state import selects
-from dpu_operator.reasons import Reason
 
 
 def shared_dpus(infra: InfraCluster, members: Iterable[Obj]) -> list[Problem]:

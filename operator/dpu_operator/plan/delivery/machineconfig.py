@@ -8,9 +8,9 @@ import base64
 from collections.abc import Container, Mapping
 from dataclasses import dataclass
 
-from dpu_operator import image_references
-from dpu_operator.kinds import MACHINE_CONFIG, Obj
+from dpu_operator.model import image_references
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, Ref
 from dpu_operator.plan.delivery.ignition import ROLE_LABEL, BadContentError, decode, sections, verify
 from dpu_operator.plan.objects import meta, stamp

@@ -6,9 +6,9 @@ It updates no node while `maxUnavailable` nodes of the pool are unavailable, wha
 
 import datetime as dt
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import dig, name_of, parse_time, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.pods import rollout

@@ -8,9 +8,9 @@ openshift/machine-config-operator, pkg/controller/node/status.go.
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from dpu_operator.kinds import MACHINE_CONFIG_POOL, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import MACHINE_CONFIG_POOL, Obj
 from dpu_operator.model.selectors import matches
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.ignition import ROLE_LABEL
@@ -101,7 +101,7 @@ _newest = _MembersCache()
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class PoolProgress:
     """How many of a pool's machines are updated. `late` names some of the others, for a message."""
 
     total: int
@@ -109,7 +109,7 @@ class Progress:
     late: str = ""
 
 
-def progress(infra: InfraCluster, pool: Obj) -> Progress:
+def progress(infra: InfraCluster, pool: Obj) -> PoolProgress:
     """Count the machines that run the pool's rendered configuration.
 
     This uses the nodes' annotations, because the pool's counters omit machines that are cordoned or not ready. The
@@ -118,13 +118,13 @@ def progress(infra: InfraCluster, pool: Obj) -> Progress:
     if infra.nodes_visibility is Visibility.PRESENT:
         nodes = members(pool, infra.nodes)
         seen = _progress(nodes, [node for node in nodes if not runs(node, target(pool))])
-        return Progress(seen.total + infra.at_rest.total, seen.done + infra.at_rest.updated, seen.late)
+        return PoolProgress(seen.total + infra.at_rest.total, seen.done + infra.at_rest.updated, seen.late)
     status = map_at(pool, "status")
     total = int(status.get("machineCount") or 0)
     done = int(status.get("updatedMachineCount") or 0)
     if not _counted(pool):
         done = min(done, total - 1) if total else 0
-    return Progress(total, done)
+    return PoolProgress(total, done)
 
 
 def running(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[str, ...]:
@@ -132,7 +132,7 @@ def running(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[str, ...]:
     return tuple(sorted({machine_state(node)[0] for node in members(pool, nodes)} - {""}))
 
 
-def cleared(infra: InfraCluster, pool: Obj, machine_config: str) -> Progress:
+def cleared(infra: InfraCluster, pool: Obj, machine_config: str) -> PoolProgress:
     """Count the machines whose current and desired configurations do not include this MachineConfig.
 
     The pool's `spec.configuration` must no longer list it. Machines on `status.configuration` also count if that does
@@ -152,9 +152,9 @@ def cleared_names(infra: InfraCluster, pool: Obj, machine_config: str) -> frozen
     return frozenset(name_of(node) for node in members(pool, infra.nodes) if set(machine_state(node)[:2]) <= clean)
 
 
-def _progress(nodes: tuple[Obj, ...], late: list[Obj]) -> Progress:
+def _progress(nodes: tuple[Obj, ...], late: list[Obj]) -> PoolProgress:
     names = ", ".join(name_of(node) for node in late[:3]) + (" and others" if len(late) > 3 else "")
-    return Progress(len(nodes), len(nodes) - len(late), names)
+    return PoolProgress(len(nodes), len(nodes) - len(late), names)
 
 
 def _counted(pool: Obj) -> bool:

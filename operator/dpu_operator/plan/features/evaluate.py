@@ -3,10 +3,10 @@
 from dataclasses import dataclass
 
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.features.table import FEATURES, Feature, Support, Verdict
 from dpu_operator.plan.features.usage import Facts
 from dpu_operator.plan.tenant.topology import Minor
-from dpu_operator.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True)

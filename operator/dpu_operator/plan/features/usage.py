@@ -9,9 +9,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import OvnNetwork, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.plan.nodes.host_label import BGP_LABEL, dpu_host_label
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from dpu_operator.model.health import Fact, Health, State, Subject
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 
 HARMLESS_TO_TRAFFIC = (
     Reason.INFRA_OVNKUBE_ON_DPU, Reason.NODE_VARIABLE_UNKNOWN, Reason.NODE_VARIABLE_REFUSED, Reason.AGENT_SILENT

@@ -3,25 +3,25 @@
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, full_name, is_ready, name_of, text_at
 from dpu_operator.model.health import Fact, State, Subject
+from dpu_operator.model.kinds import Obj
+from dpu_operator.model.reasons import Course, Reason, known_reason
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.maintenance import gate
 from dpu_operator.plan.maintenance.cases import Case, Maintenance
-from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import drained_since, is_terminating
+from dpu_operator.plan.maintenance.stages import DrainStage
 from dpu_operator.plan.maintenance.steps import by_node
 from dpu_operator.plan.nodes.host_label import hosts_command
-from dpu_operator.reasons import Course, Reason, known_reason
 
 TIMEOUT = dt.timedelta(minutes=15)
 """After this time, a host that is not empty is reported, whatever the cause."""
 NAMING_DELAY = dt.timedelta(minutes=1)
 """After this time, the message names a pod that is still on the host. Before, it would change with each eviction."""
-_DOWN = (Stage.RELEASED, Stage.RETURNING)
-_DRAINING = (Stage.CORDON, Stage.LIST_PODS, Stage.EVICT)
+_DOWN = (DrainStage.RELEASED, DrainStage.RETURNING)
+_DRAINING = (DrainStage.CORDON, DrainStage.LIST_PODS, DrainStage.EVICT)
 
 
 def facts(
@@ -30,8 +30,8 @@ def facts(
     """Return the state of each drain, by DPU. With `overdue`, a slow drain is no longer tolerated as transient."""
     if maintenance is None:
         return {}
-    cases = [case for case in maintenance.cases if case.stage is not Stage.SERVING or case.stranded]
-    queued = next((case for case in cases if case.stage is Stage.QUEUED), None)
+    cases = [case for case in maintenance.cases if case.stage is not DrainStage.SERVING or case.stranded]
+    queued = next((case for case in cases if case.stage is DrainStage.QUEUED), None)
     unavailable = [*(case.dpu.host for case in maintenance.cases if case.host_unavailable), *maintenance.elsewhere][:4]
     maintenances = by_node(tenant.maintenances or ())
     found = {}
@@ -62,7 +62,7 @@ def missing_gates(infra: InfraCluster, maintenance: Maintenance, *, overdue: boo
 def _is_released_or_down(case: Case) -> bool:
     """Return whether a DPU is down or may go down, and so needs no drain gate pod until it is schedulable again."""
     back = is_ready(case.node) and not dig(case.node, "spec", "unschedulable")
-    return case.stage is Stage.RELEASED or (case.stage is Stage.RETURNING and not back)
+    return case.stage is DrainStage.RELEASED or (case.stage is DrainStage.RETURNING and not back)
 
 
 def missing_permission(tenant: TenantCluster) -> str:
@@ -82,7 +82,7 @@ def deadlines(maintenance: Maintenance, now: dt.datetime) -> Iterable[dt.datetim
 
 
 def _deadline(case: Case, delay: dt.timedelta) -> dt.datetime | None:
-    since = drained_since(case.host) if case.host is not None and case.stage is Stage.EVICT else None
+    since = drained_since(case.host) if case.host is not None and case.stage is DrainStage.EVICT else None
     return since + delay if since else None
 
 
@@ -98,13 +98,13 @@ def _blocked(
     now: dt.datetime,
 ) -> Fact | None:
     host = case.dpu.host
-    if case.stage is Stage.UNKNOWN:
+    if case.stage is DrainStage.UNKNOWN:
         if message := missing_permission(tenant):
             return Fact(Subject.DRAIN, State.UNHEALTHY, message, Reason.DRAIN_NOT_PERMITTED, _override(case))
         return _waiting(case, Reason.HOST_NOT_KNOWN, maintenance.unknown)
     if case.stage in _DRAINING and (refusal := _refusal(case, tenant, maintenances)):
         return _waiting(case, Reason.EVICTION_REFUSED, refusal)
-    if case.stage is Stage.RELEASED and host in tenant.refusals:
+    if case.stage is DrainStage.RELEASED and host in tenant.refusals:
         why = f"the tenant does not report whether its host {host} is empty ({tenant.refusals[host].rstrip('.')})"
         return _waiting(case, Reason.HOST_NOT_KNOWN, why)
     if (end := _deadline(case, TIMEOUT)) and end < now:
@@ -124,14 +124,14 @@ def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str], now
         blocked = f"{queued.dpu.name} waits for that. {_override(queued)}" if queued else ""
         remedy = f"Run {hosts_command('take-back', host)}. {blocked}".strip()
         return Fact(Subject.DRAIN, State.UNHEALTHY, message, Reason.HOST_WITHOUT_NETWORK, remedy)
-    if case.stage is Stage.QUEUED:
+    if case.stage is DrainStage.QUEUED:
         others = ", ".join([name for name in unavailable if name != host][:3])
         return _waiting(case, Reason.OTHER_HOSTS_AWAY, f"other hosts are cordoned or not Ready: {others}")
-    if case.stage is Stage.SERVING:
+    if case.stage is DrainStage.SERVING:
         return None
     if case.retired:
         message = f"The host {host} no longer needs {dpu}, and is about to be uncordoned."
-    elif case.stage is not Stage.RELEASED:
+    elif case.stage is not DrainStage.RELEASED:
         message = f"The host {host} is cordoned until its DPU {dpu} serves it again."
     else:
         message = f"{dpu} may go down: " + ("it serves no host." if case.host is None else f"its host {host} is empty.")

@@ -8,12 +8,12 @@ import datetime as dt
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import is_ready
 from dpu_operator.model.health import Fact, State, Subject
+from dpu_operator.model.kinds import Obj
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.reports import is_recent
-from dpu_operator.reasons import Reason
 
 
 class Observed(NamedTuple):

@@ -4,11 +4,11 @@ from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import list_at, text_at
 from dpu_operator.model.health import Fact, State, Subject, severity
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import MESSAGE_LIMIT
-from dpu_operator.reasons import known_reason
+from dpu_operator.model.reasons import known_reason
 from dpu_shared.safe_text import bounded
 
 DETAIL_BUDGET = 100_000

@@ -6,16 +6,16 @@ at no cost, so the pods are read only while it counts one that is not ready.
 
 import datetime as dt
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.model.fields import condition, dig, full_name, is_ready, list_at, name_of, text_at
 from dpu_operator.model.health import Fact, State, Subject, transient
+from dpu_operator.model.kinds import Obj
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.health.hosts import ready_deadline
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
 from dpu_operator.plan.pods import crashes, symptoms
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD
-from dpu_operator.reasons import Reason
 
 _SUBJECT = Subject.HOST_OVNKUBE
 

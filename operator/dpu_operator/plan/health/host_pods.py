@@ -3,7 +3,6 @@
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.fields import (
     condition,
@@ -17,13 +16,14 @@ from dpu_operator.model.fields import (
     text_at,
 )
 from dpu_operator.model.health import Fact, State, Subject
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.prose import counted, listed
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.maintenance.pods import is_terminating
 from dpu_operator.plan.maintenance.reboots import EVICT, Rebooted, Reboots, is_device, is_hosts_ovnkube, is_recreatable
 from dpu_operator.plan.nodes.host_label import dpu_host_label
-from dpu_operator.reasons import Reason
 
 NAMED = 20
 """The most pods or hosts that one message names."""

@@ -5,11 +5,12 @@ import datetime as dt
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import condition, dig, labels_of, name_of, parse_time, text_at
 from dpu_operator.model.health import Fact, State, Subject, transient
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.cluster_identity import recorded_id, tenant_id
 from dpu_operator.plan.delivery.pool_state import machine_state, quotable
@@ -18,7 +19,7 @@ from dpu_operator.plan.nodes.host_label import (
     MOVED_BY,
     POOL_LABEL,
     PROGRESS,
-    Progress,
+    HostProgress,
     dpu_host_label,
     hosts_command,
     is_for_hosts,
@@ -26,8 +27,7 @@ from dpu_operator.plan.nodes.host_label import (
 )
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.pods import serving
-from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
-from dpu_operator.reasons import Reason
+from dpu_operator.plan.pods.waiting import GRACE_PERIOD, UnreadyDpu
 
 HAND_OVER_TIMEOUT = dt.timedelta(minutes=30)
 """How long a host may be NotReady during a hand-over or take-back. A server's firmware alone can take ten minutes."""
@@ -71,7 +71,7 @@ class Hosts:
         pending = self.awaits_hand_over(dpu) or self.transition(self.name(dpu)) == "hand-over"
         return pending and self._supports_hosts_command
 
-    def excuse(self, waits: Iterable[Wait]) -> tuple[Wait, ...]:
+    def excuse(self, waits: Iterable[UnreadyDpu]) -> tuple[UnreadyDpu, ...]:
         """Mark the unready DPUs whose host is not handed over yet as waiting instead of failing, and sort them last."""
         own, excused = [], []
         for wait in waits:
@@ -108,10 +108,10 @@ class Hosts:
         """Return `hand-over` or `take-back` if the host is half way through one, otherwise an empty string."""
         node = self._nodes.get(host, {})
         progress, labels = text_at(node, "metadata", "annotations", PROGRESS), labels_of(node) if node else {}
-        if progress == Progress.TAKING_BACK:
+        if progress == HostProgress.TAKING_BACK:
             return "take-back"
         # Earlier releases left no annotation. A node in the hosts' pool has no Open vSwitch of its own.
-        unfinished = progress == Progress.HANDING_OVER or (POOL_LABEL in labels and self._label not in labels)
+        unfinished = progress == HostProgress.HANDING_OVER or (POOL_LABEL in labels and self._label not in labels)
         return "hand-over" if unfinished else ""
 
     def _in_transition(self, node: Obj, direction: str) -> Fact:
@@ -137,7 +137,9 @@ def _not_handed_over(node: Obj) -> Fact:
         message = f"Node {host} runs without Open vSwitch, but is not labelled as a DPU's host, so it has no network."
         remedy = f"Run {hosts_command('prepare')}, and then {hosts_command('hand-over', host)}."
         return Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HAND_OVER_INCOMPLETE, remedy)
-    taken_back = "was taken back, and " * (text_at(node, "metadata", "annotations", PROGRESS) == Progress.TAKEN_BACK)
+    taken_back = "was taken back, and " * (
+        text_at(node, "metadata", "annotations", PROGRESS) == HostProgress.TAKEN_BACK
+    )
     if serving.is_not_ready(node):
         message = f"Node {host} {taken_back}does not use its DPU, but is not Ready."
         return Fact(Subject.HOST, State.UNKNOWN, message, Reason.HOST_NOT_READY, _see_node(host))
@@ -152,7 +154,7 @@ def _see_node(host: str) -> str:
 def failed_verification(node: Obj) -> Fact | None:
     """Return the fact for a host whose hand-over has stopped at its verification, or None."""
     host, checks = name_of(node), text_at(node, "metadata", "annotations", FAILED_CHECKS)
-    if not checks or text_at(node, "metadata", "annotations", PROGRESS) != Progress.HANDING_OVER:
+    if not checks or text_at(node, "metadata", "annotations", PROGRESS) != HostProgress.HANDING_OVER:
         return None
     message = f"Node {host} failed its verification ({quotable(checks)})."
     remedy = f"Run {hosts_command('hand-over', host)}, which repeats it and shows the cause."

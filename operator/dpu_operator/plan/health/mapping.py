@@ -2,16 +2,16 @@
 
 from collections.abc import Sequence
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.health import Fact, State, Subject, state_of, worst
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
 from dpu_operator.plan.nodes.labels import unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
-from dpu_operator.reasons import Reason
 
 
 def evaluate(node: Obj, mapping: NodeMapping, finding: Fact | None) -> Fact:

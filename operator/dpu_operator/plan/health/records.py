@@ -2,11 +2,12 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from dpu_operator.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import condition, is_ready, name_of, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject, state_of, transient
+from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.reasons import Course, Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_stall, pool_state
 from dpu_operator.plan.health import evidence, host_pods
@@ -17,9 +18,8 @@ from dpu_operator.plan.health.hosts import Hosts, ready_deadline, without_dpu_fa
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import serving
-from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
+from dpu_operator.plan.pods.waiting import GRACE_PERIOD, UnreadyDpu
 from dpu_operator.plan.reports import HOST_REMEDIES, REPORT_MAX_AGE, host_state, report_on, waits_for_empty_host
-from dpu_operator.reasons import Course, Reason
 from dpu_shared.host_config import HostConfig
 
 _POOL_IN_PROGRESS = (
@@ -42,7 +42,7 @@ def evaluate(
     tenant: TenantCluster,
     *,
     mapping: NodeMapping,
-    waits: Sequence[Wait],
+    waits: Sequence[UnreadyDpu],
     conditions: Iterable[Condition],
     findings: Findings,
 ) -> tuple[Health, ...]:
@@ -72,7 +72,7 @@ class _Evaluator:
         tenant: TenantCluster,
         *,
         mapping: NodeMapping,
-        waits: Sequence[Wait],
+        waits: Sequence[UnreadyDpu],
         conditions: Mapping[str, Condition],
         findings: Findings,
     ) -> None:

@@ -4,13 +4,13 @@ import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import dig, is_ready, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.maintenance import gate, pods
-from dpu_operator.plan.maintenance.drain import Dpu, Host, Stage, stages
+from dpu_operator.plan.maintenance.stages import DrainedDpu, DrainedHost, DrainStage, stages
 from dpu_operator.plan.node_index import indexed
-from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, dpu_host_label, is_in_transition
+from dpu_operator.plan.nodes.host_label import PROGRESS, HostProgress, dpu_host_label, is_in_transition
 from dpu_operator.plan.nodes.mapping import Assignment
 from dpu_operator.plan.reports import report_on
 from dpu_shared import node_report
@@ -28,8 +28,8 @@ _MCO = "machineconfiguration.openshift.io/"
 class Case:
     """The maintenance state of one DPU and its host."""
 
-    dpu: Dpu
-    stage: Stage
+    dpu: DrainedDpu
+    stage: DrainStage
     node: Obj
     """The DPU's Node."""
     host: Obj | None
@@ -142,7 +142,7 @@ def evaluate(
     serving = {text_at(pod, "spec", "nodeName") for pod in infra.pods if is_ready(pod) and not pods.is_terminating(pod)}
     reports = [_report(node, config_hash) for node in members]
     image = gate.image_of(infra)
-    dpus: list[Dpu] = []
+    dpus: list[DrainedDpu] = []
     for node, report in zip(members, reports, strict=True):
         name, assigned = name_of(node), current.get(name_of(node))
         host = held.get(name) or (assigned.before or assigned.tenant_node if assigned else "") or mapped.get(name, "")
@@ -151,14 +151,14 @@ def evaluate(
             # cordoned, and counts as unavailable, until the tenant's administrator removes the label.
             own_network = label not in map_at(nodes.get(host), "metadata", "labels")
             stranded |= set() if own_network else {host}
-            dpus.append(Dpu(name, host, serves=own_network))
+            dpus.append(DrainedDpu(name, host, serves=own_network))
             continue
         # A host with its own network also sends its traffic through the card. The change waits for its hand-over.
         has_host = bool(host) and host not in taken_back
         leaving = wanted and (_drained(node, gates.get(name, ())) or (has_host and _cuts_off(report)))
         guarded = not image or any(map(gate.holds, gates.get(name, ())))
         serves = name in serving and _serves(node, report, guarded=guarded, wanted=wanted)
-        dpus.append(Dpu(name, "" if host in taken_back else host, leaving, serves))
+        dpus.append(DrainedDpu(name, "" if host in taken_back else host, leaving, serves))
     there = {
         dpu.host: _host(nodes[dpu.host], tenant, infra.owner, stranded=dpu.host in stranded)
         for dpu in dpus
@@ -227,7 +227,7 @@ def held_for(node: Obj, owner: str) -> str:
 def _emptied_for(node: Obj) -> str:
     """Return the DPU for which a hand-over that is still in progress has drained this tenant node, or ''."""
     notes = map_at(node, "metadata", "annotations")
-    in_progress = notes.get(PROGRESS) == Progress.HANDING_OVER and dig(node, "spec", "unschedulable")
+    in_progress = notes.get(PROGRESS) == HostProgress.HANDING_OVER and dig(node, "spec", "unschedulable")
     return text_at(notes, EMPTIED_FOR) if in_progress else ""
 
 
@@ -274,9 +274,9 @@ def _serves(node: Obj, report: NodeReport | None, *, guarded: bool, wanted: bool
     return report.can_serve or _cuts_off(report)
 
 
-def _host(node: Obj, tenant: TenantCluster, owner: str, *, stranded: bool) -> Host:
+def _host(node: Obj, tenant: TenantCluster, owner: str, *, stranded: bool) -> DrainedHost:
     left = _left(node, tenant)
-    return Host(
+    return DrainedHost(
         ready=is_ready(node) and not stranded,
         cordoned=bool(dig(node, "spec", "unschedulable")),
         held=bool(held_for(node, owner)),

@@ -8,10 +8,10 @@ drain too, but OpenShift would raise a permanent alert that the budget is at its
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from dpu_operator import image_references
-from dpu_operator.kinds import DISRUPTION_BUDGET, POD, REPLICA_SET, Obj
+from dpu_operator.model import image_references
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, POD, REPLICA_SET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Patch
 from dpu_operator.plan.maintenance.pods import has_ended, is_terminating

@@ -3,8 +3,8 @@
 import datetime as dt
 from collections.abc import Iterable
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, parse_time, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.selectors import is_tolerated
 
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"

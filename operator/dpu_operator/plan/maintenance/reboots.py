@@ -9,9 +9,9 @@ import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, parse_time, text_at
+from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Evict, HostStep, Patch
 from dpu_operator.plan.maintenance import pods

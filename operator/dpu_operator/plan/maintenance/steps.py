@@ -3,17 +3,17 @@
 import datetime as dt
 from collections.abc import Iterable, Sequence
 
-from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, is_ready, map_at, name_of, parse_time, text_at
+from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, HostWork, NodeNote, Patch
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.maintenance import gate, pods
 from dpu_operator.plan.maintenance.cases import HELD_FOR, Case, Maintenance, drain_signal, held_for
-from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
+from dpu_operator.plan.maintenance.stages import DrainStage
 from dpu_operator.plan.reports import report_on
-from dpu_operator.reasons import Reason
 from dpu_shared import node_report
 
 CORDONED_BEFORE = "dpu.openshift.io/cordoned-before"
@@ -46,7 +46,7 @@ def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -
         elif not maintenance.unknown and name_of(dpu.host) in tenant.workloads:
             why = f"{dpu.name} no longer serves it."
             steps += _give_back(infra.owner, maintenances.get(name_of(dpu.host), ()), dpu.host, why)
-    idle = (Stage.SERVING, Stage.UNKNOWN, Stage.QUEUED)
+    idle = (DrainStage.SERVING, DrainStage.UNKNOWN, DrainStage.QUEUED)
     hosts = {case.dpu.host for case in maintenance.cases if case.host is not None and case.stage not in idle}
     hosts |= {name_of(dpu.host) for dpu in maintenance.former}
     return HostWork(
@@ -57,7 +57,7 @@ def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -
         waiting={
             (case.dpu.name, case.dpu.host): case.since
             for case in maintenance.cases
-            if case.dpu.leaving and case.stage is not Stage.RELEASED and case.since
+            if case.dpu.leaving and case.stage is not DrainStage.RELEASED and case.since
         },
     )
 
@@ -72,7 +72,7 @@ def by_node(maintenances: Iterable[Obj]) -> dict[str, list[Obj]]:
 
 def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]:
     """Yield the patches that unblock the DPU's drain and its agent's change if it may go down, or else block both."""
-    released = case.stage is Stage.RELEASED
+    released = case.stage is DrainStage.RELEASED
     empty = case.dpu.host if released and case.host is not None else ""
     name = case.dpu.name
     another = any(gate.holds(pod) and not pods.is_terminating(pod) for pod in case.gates)
@@ -159,16 +159,16 @@ def _on_host(
     if case.host is None:
         return
     match case.stage:
-        case Stage.CORDON:
+        case DrainStage.CORDON:
             yield _hold(infra, case.host, case.dpu.name, most)
-        case Stage.EVICT if (other := _maintainer(infra, tenant, case, there)) is not None:
+        case DrainStage.EVICT if (other := _maintainer(infra, tenant, case, there)) is not None:
             yield from other
-        case Stage.EVICT:
+        case DrainStage.EVICT:
             for pod in case.left:
                 if not pods.is_terminating(pod):
                     why = f"Its node's DPU {case.dpu.name} is about to go down."
                     yield Evict(_ref(pod), text_at(pod, "metadata", "uid"), why)
-        case Stage.UNCORDON:
+        case DrainStage.UNCORDON:
             why = f"{case.dpu.name} no longer serves it." if case.retired else f"{case.dpu.name} serves it again."
             yield from _give_back(infra.owner, there, case.host, why)
 
@@ -287,8 +287,11 @@ def dpu_notes(maintenance: Maintenance) -> tuple[NodeNote, ...]:
 
 _DRAINING = (Reason.HOST_DRAINING, "The DPU cannot go down until its host {host} is drained.")
 _DPU_EVENTS = {
-    Stage.QUEUED: (Reason.OTHER_HOSTS_AWAY, "The DPU cannot go down yet because other hosts are unavailable."),
-    Stage.UNKNOWN: (Reason.HOST_NOT_KNOWN, "The DPU cannot go down yet because its host {host} cannot be drained."),
-    **dict.fromkeys((Stage.CORDON, Stage.LIST_PODS, Stage.EVICT), _DRAINING),
-    Stage.RELEASED: (Reason.HOST_DRAINED, "The DPU may go down: its host is drained ({host})."),
+    DrainStage.QUEUED: (Reason.OTHER_HOSTS_AWAY, "The DPU cannot go down yet because other hosts are unavailable."),
+    DrainStage.UNKNOWN: (
+        Reason.HOST_NOT_KNOWN,
+        "The DPU cannot go down yet because its host {host} cannot be drained.",
+    ),
+    **dict.fromkeys((DrainStage.CORDON, DrainStage.LIST_PODS, DrainStage.EVICT), _DRAINING),
+    DrainStage.RELEASED: (Reason.HOST_DRAINED, "The DPU may go down: its host is drained ({host})."),
 }

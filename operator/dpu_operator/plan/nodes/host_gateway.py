@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Iterator
 from collections.abc import Set as AbstractSet
 from typing import TypeVar
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.nodes.mac_addresses import ANNOTATION_LIMIT, ENCAP_ANNOTATION, GATEWAY_ANNOTATION, annotated
 
 Gateway = tuple[ipaddress.IPv4Network, ipaddress.IPv4Address]

@@ -5,9 +5,9 @@ import re
 from collections.abc import Collection, Iterator
 from functools import cached_property
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.tenant.topology import detect
@@ -18,7 +18,7 @@ BGP_LABEL = "k8s.ovn.org/dpu-host"
 POOL_LABEL = "node-role.kubernetes.io/dpu-host"
 """On a host that `dpu-operator hosts` has handed over: its machine runs without an Open vSwitch of its own."""
 PROGRESS = "dpu.openshift.io/host-state"
-"""Node annotation with a `Progress` value: the direction of the last `hosts` command, and whether it finished."""
+"""Node annotation with a `HostProgress` value: the direction of the last `hosts` command, and whether it finished."""
 FAILED_CHECKS = "dpu.openshift.io/verification-failed"
 """Node annotation during a hand-over: the checks that failed in the host's last verification."""
 MOVED_BY = "dpu.openshift.io/moved-by"
@@ -31,7 +31,7 @@ _RENDERED_FOR_HOSTS = re.compile(r"rendered-dpu-host(-[0-9a-f]+)?")
 _BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 
 
-class Progress(enum.StrEnum):
+class HostProgress(enum.StrEnum):
     """Values of the `PROGRESS` annotation."""
 
     HANDING_OVER = "HandingOver"
@@ -48,7 +48,7 @@ def hosts_command(verb: str, host: str = "") -> str:
 
 def is_in_transition(node: Obj) -> bool:
     """Return whether a Node records an unfinished hand-over or take-back."""
-    return text_at(node, "metadata", "annotations", PROGRESS) in (Progress.HANDING_OVER, Progress.TAKING_BACK)
+    return text_at(node, "metadata", "annotations", PROGRESS) in (HostProgress.HANDING_OVER, HostProgress.TAKING_BACK)
 
 
 def is_for_hosts(rendered_config: str) -> bool:

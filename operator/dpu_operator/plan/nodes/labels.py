@@ -1,12 +1,12 @@
 """Problems with the labels that identify DPUs among the infra cluster's Nodes."""
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
-from dpu_operator.reasons import Reason
 
 
 def unlabelled(members: tuple[Obj, ...]) -> list[Problem]:

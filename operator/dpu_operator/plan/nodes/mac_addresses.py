@@ -10,12 +10,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 from dpu_shared.node_report import HOST_PF_MACS, LENGTH_LIMIT
 
 GATEWAY_ANNOTATION = "k8s.ovn.org/l3-gateway-config"
@@ -32,7 +32,7 @@ _SHOWN = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class MacMatch:
     """The result of matching one DPU's MAC addresses.
 
     `tenant_node` is set if exactly one node has one of them (`mac`), and no other DPU reports it. `problem` is set if
@@ -65,7 +65,7 @@ def reported(dpu: Obj) -> frozenset[str]:
     return frozenset(mac for part in text.split(",") if (mac := normalize(part)))
 
 
-def find(dpus: Iterable[Obj], tenant: TenantCluster) -> dict[str, Finding]:
+def find(dpus: Iterable[Obj], tenant: TenantCluster) -> dict[str, MacMatch]:
     """Return the match for each DPU whose agent reports MAC addresses."""
     of_dpu = {name_of(dpu): macs for dpu in dpus if (macs := reported(dpu))}
     owners = _owners(of_dpu)
@@ -121,24 +121,24 @@ def _finding(
     nodes: Mapping[str, list[str]],
     *,
     certain: bool = False,
-) -> Finding:
+) -> MacMatch:
     known = [mac for mac in sorted(macs) if mac in nodes]
     matches = sorted({node for mac in known for node in nodes[mac]})
     if not matches:
-        return Finding()
+        return MacMatch()
     if len(matches) > 1:
         what = f"By the MAC addresses of its host's functions ({first_names(known)}), {dpu} matches more than one node"
         remedy = f"Annotate the Node with {TENANT_NODE_ANNOTATION}=<the right one>."
         which = _claimants(matches, (nodes[mac] for mac in known))
-        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{what} of the tenant: {which}.", remedy))
+        return MacMatch(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{what} of the tenant: {which}.", remedy))
     own = [mac for mac in known if owners[mac] == [dpu]]
     if not own:
         others = sorted({name for mac in known for name in owners[mac]} - {dpu})
         which = _claimants(others, (owners[mac] for mac in known))
         what = f"The MAC address {known[0]} of the tenant's node {matches[0]} is reported by {dpu}, and by {which} too"
         remedy = f"Annotate their Nodes with {TENANT_NODE_ANNOTATION}=<the right ones>."
-        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{what}.", remedy))
-    return Finding(matches[0], own[0], certain=certain)
+        return MacMatch(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{what}.", remedy))
+    return MacMatch(matches[0], own[0], certain=certain)
 
 
 def _claimants(names: Sequence[str], recorded: Iterable[list[str]]) -> str:

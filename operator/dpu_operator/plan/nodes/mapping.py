@@ -9,15 +9,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.nodes.host_label import HandOver, dpu_host_label
-from dpu_operator.plan.nodes.mac_addresses import Finding, first_names
+from dpu_operator.plan.nodes.mac_addresses import MacMatch, first_names
 from dpu_operator.plan.nodes.overrides import (
     ENV_OVERRIDES,
     TENANT_NODE_VARIABLE,
@@ -25,7 +26,6 @@ from dpu_operator.plan.nodes.overrides import (
     override_variables,
     unreadable,
 )
-from dpu_operator.reasons import Reason
 
 ANNOTATION = "annotation"
 MAC_ADDRESS = "mac-address"
@@ -144,7 +144,7 @@ def map_nodes(
 
 
 def _claims(
-    dpus: tuple[Obj, ...], env_overrides: Seen, findings: Mapping[str, Finding], current: Mapping[str, Assignment]
+    dpus: tuple[Obj, ...], env_overrides: Seen, findings: Mapping[str, MacMatch], current: Mapping[str, Assignment]
 ) -> dict[str, MappedNode | Problem]:
     """Return the tenant node that each DPU claims, or why it has none. The tenant's nodes are not checked yet."""
     explicit = {name_of(dpu): _explicit_claim(dpu, env_overrides) for dpu in dpus}
@@ -186,7 +186,7 @@ def _explicit_claim(dpu: Obj, env_overrides: Seen) -> MappedNode | Problem | Non
 
 
 def _claim_by_mac(
-    dpu: str, finding: Finding | None, before: Assignment | None, taken: Mapping[str, tuple[str, str]]
+    dpu: str, finding: MacMatch | None, before: Assignment | None, taken: Mapping[str, tuple[str, str]]
 ) -> MappedNode | Problem:
     """Map a DPU that has no explicit mapping by its MAC addresses.
 
@@ -324,7 +324,7 @@ def _duplicate_claims(claims: Mapping[str, MappedNode], current: Mapping[str, As
 
 
 def _with_proposal(
-    dpu: str, problem: Problem, named: Mapping[str, MappedNode], findings: Mapping[str, Finding]
+    dpu: str, problem: Problem, named: Mapping[str, MappedNode], findings: Mapping[str, MacMatch]
 ) -> Problem:
     """Add a hint to the problem if the DPU's MAC address points to another tenant node."""
     finding, claim = findings.get(dpu), named.get(dpu)
@@ -336,7 +336,7 @@ def _with_proposal(
 
 
 def _remarks(
-    dpus: tuple[Obj, ...], entries: Mapping[str, MappedNode], findings: Mapping[str, Finding], env_overrides: Seen
+    dpus: tuple[Obj, ...], entries: Mapping[str, MappedNode], findings: Mapping[str, MacMatch], env_overrides: Seen
 ) -> dict[str, str]:
     """Return warnings about mapped DPUs whose sources disagree."""
     remarks: dict[str, str] = {}

@@ -4,8 +4,8 @@ import re
 from collections import Counter
 from functools import cached_property
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import map_at
+from dpu_operator.model.kinds import Obj
 
 ENV_OVERRIDES = "env-overrides"
 TENANT_NODE_VARIABLE = "TENANT_K8S_NODE"

@@ -2,15 +2,15 @@
 
 from collections.abc import Collection, Iterator
 
-from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import labels_of, map_at, name_of
+from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, contradictions, unreadable
-from dpu_operator.reasons import Reason
 
 
 def problems(infra: InfraCluster) -> list[Problem]:

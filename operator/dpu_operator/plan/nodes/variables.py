@@ -19,11 +19,12 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from dpu_operator.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes import host_gateway, unread
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION
@@ -32,7 +33,6 @@ from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABL
 from dpu_operator.plan.objects import meta, stamp
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_operator.plan.tenant.topology import Topology
-from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 
 NODE_ENV = "ovnkube-node-env"

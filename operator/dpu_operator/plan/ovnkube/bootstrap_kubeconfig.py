@@ -15,13 +15,13 @@ import base64
 import json
 from typing import NamedTuple
 
-from dpu_operator.kinds import SECRET, Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import SECRET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.objects import meta, stamp
-from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import current_context, read_document
 

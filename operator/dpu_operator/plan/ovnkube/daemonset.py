@@ -6,9 +6,9 @@ the CNI plugin, which a DPU does not run. This module fills in what differs betw
 
 from collections.abc import Mapping
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.plan.objects import manifest, meta, scripts, stamp
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT

@@ -12,12 +12,13 @@ import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from dpu_operator import image_references
-from dpu_operator.image_references import Lookup
-from dpu_operator.kinds import DAEMON_SET, Obj
+from dpu_operator.model import image_references
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import list_at, map_at, text_at
+from dpu_operator.model.image_references import Lookup
+from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.ovnkube.image_lookups import Lookups, pending
 from dpu_operator.plan.ovnkube.image_policy import ImagePolicy, describe_rejection
@@ -32,7 +33,6 @@ from dpu_operator.plan.ovnkube.image_search import (
     tenant_image,
 )
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Detection, minor_of
-from dpu_operator.reasons import Reason
 
 DAEMON_SET_NAME = "ovnkube-node"
 ORIGIN_ANNOTATION = "dpu.openshift.io/image-origin"

@@ -2,10 +2,10 @@
 
 from collections.abc import Collection, Iterator
 
-from dpu_operator import image_references
-from dpu_operator.image_references import Lookup, LookupNeeded
+from dpu_operator.model import image_references
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.image_references import Lookup, LookupNeeded
 from dpu_operator.plan.ovnkube.image_policy import ImagePolicy
 from dpu_operator.plan.tenant.updates import offered
 

@@ -6,7 +6,7 @@ That image runs as root on infra's nodes, and a tenant's administrator can write
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from dpu_operator import image_references
+from dpu_operator.model import image_references
 
 SETTING = "spec.allowedImageRepositories"
 RELEASE_REPOSITORIES = (

@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from dpu_operator import image_references
-from dpu_operator.image_references import Lookup
-from dpu_operator.kinds import Obj
+from dpu_operator.model import image_references
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import dig, list_at, map_at, text_at
+from dpu_operator.model.image_references import Lookup
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.ovnkube.image_lookups import Lookups, pending, release_images, same_release
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 

@@ -2,11 +2,12 @@
 
 from dataclasses import dataclass, field
 
-from dpu_operator.kinds import CONFIG_MAP, ROLE_BINDING, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import dig, map_at, name_of, text_at
+from dpu_operator.model.kinds import CONFIG_MAP, ROLE_BINDING, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
@@ -27,7 +28,6 @@ from dpu_operator.plan.tenant.node_identity import Identity, IdentityMethod
 from dpu_operator.plan.tenant.node_identity import find as find_identity
 from dpu_operator.plan.tenant.start_script import ovnkube_env, tenant_flags
 from dpu_operator.plan.tenant.topology import Detection, Topology
-from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 
 

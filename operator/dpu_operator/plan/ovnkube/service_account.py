@@ -1,7 +1,7 @@
 """The infra cluster's ServiceAccount for the pods on the DPUs, and its RoleBinding."""
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.objects import manifest, meta, stamp
 
 SERVICE_ACCOUNT_NAME = "ovn-kubernetes-node"

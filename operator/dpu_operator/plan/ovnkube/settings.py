@@ -10,8 +10,8 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, map_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.ovnkube.flags import followed, unknown
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_operator.plan.tenant.ovnkube_conf import check, fits, is_number

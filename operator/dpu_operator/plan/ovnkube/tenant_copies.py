@@ -3,14 +3,14 @@
 The Secret `ovn-ca` is never among them: it holds the key of the CA that signs every OVN certificate of the tenant.
 """
 
-from dpu_operator.kinds import SECRET, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import map_at, text_at
+from dpu_operator.model.kinds import SECRET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.objects import owner_meta, stamp
 from dpu_operator.plan.tenant.topology import Topology, visibility_problem
-from dpu_operator.reasons import Reason
 
 SOURCE_ANNOTATION = "dpu.openshift.io/copied-from"
 """On a copy: `<namespace>/<name>` of the tenant object."""

@@ -4,15 +4,15 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, labels_of, list_at, name_of, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.conditions.drain_gate_ready import TOPOLOGY
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance import cases, gate, reboots
-from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import has_ended, is_terminating
+from dpu_operator.plan.maintenance.stages import DrainStage
 from dpu_operator.plan.pods import rollout, waiting
 from dpu_operator.plan.reports import REPORT_CHECK_AGE, is_recent
 
@@ -86,7 +86,7 @@ def _drained(situation: Situation) -> Iterator[str]:
         # A gate that has exited stays until the pod garbage collector deletes it.
         own = (pod for pod in gates.get(case.dpu.name, ()) if gate.holds(pod) or not has_ended(pod))
         closed = [gate.holds(pod) and not is_terminating(pod) for pod in own]
-        if case.stage is not Stage.SERVING or closed != [True]:
+        if case.stage is not DrainStage.SERVING or closed != [True]:
             yield case.dpu.name
 
 

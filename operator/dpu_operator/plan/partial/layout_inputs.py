@@ -6,10 +6,10 @@ This module lists the fields to ignore, so that any new or overlooked field lead
 import dataclasses
 from collections.abc import Container
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Changes
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import labels_of, map_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.delivery.conflict import claim_of
 from dpu_operator.plan.health.hosts import sibling_dpus
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps

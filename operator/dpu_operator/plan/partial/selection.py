@@ -6,11 +6,11 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Change, Changes
 from dpu_operator.model.clusters import AtRest, InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.health import Health
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.maintenance.cases import held_for, takes_slot
 from dpu_operator.plan.node_index import Nodes, indexed

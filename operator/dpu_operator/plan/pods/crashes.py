@@ -7,8 +7,8 @@ each reboot, so their status shows when the pod last started.
 
 import datetime as dt
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, list_at, map_at, parse_time, text_at
+from dpu_operator.model.kinds import Obj
 
 FEW_RESTARTS = 2
 """One or two restarts are normal: ovnkube may start before OVS, its databases or its host."""

@@ -12,11 +12,12 @@ import dataclasses
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.fields import creation_time, dig, is_ready, map_at, name_of, text_at
+from dpu_operator.model.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.diff import differs
 from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, HASH_PREFIX, SCRIPTS, with_update_strategy
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, daemon_set_ref
@@ -24,8 +25,7 @@ from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.rollout import is_held, is_rolling, is_status_current, max_unavailable_pods
 from dpu_operator.plan.pods.serving import Notes
-from dpu_operator.plan.pods.waiting import Wait, current_pods
-from dpu_operator.reasons import Reason
+from dpu_operator.plan.pods.waiting import UnreadyDpu, current_pods
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ def paced(
     tenant: TenantCluster,
     *,
     mapped: Mapping[str, str],
-    waits: Sequence[Wait],
+    waits: Sequence[UnreadyDpu],
 ) -> Desired:
     """Return the `wanted` objects with the DaemonSet's update strategy set for the current step of a rollout, if any.
 
@@ -131,7 +131,12 @@ class _Snapshot:
     """The pods of a DaemonSet and their hosts at one moment."""
 
     def __init__(
-        self, live: Obj, infra: InfraCluster, tenant: TenantCluster, mapped: Mapping[str, str], waits: Sequence[Wait]
+        self,
+        live: Obj,
+        infra: InfraCluster,
+        tenant: TenantCluster,
+        mapped: Mapping[str, str],
+        waits: Sequence[UnreadyDpu],
     ) -> None:
         self.infra = infra
         self._live = live

@@ -14,12 +14,12 @@ import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.model.fields import dig, map_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Detection
-from dpu_operator.reasons import Reason
 
 HUNG_ANNOTATION = "networkoperator.openshift.io/rollout-hung"
 VERSION_LIMIT = 256
@@ -27,7 +27,7 @@ VERSION_LIMIT = 256
 _PERCENT = re.compile(r"([0-9]{1,3})%")
 
 
-class Phase(enum.Enum):
+class UpgradePhase(enum.Enum):
     """The progress of the tenant's upgrade or downgrade, as far as it affects the DPUs."""
 
     SETTLED = "settled"
@@ -43,7 +43,7 @@ class Phase(enum.Enum):
 class TenantPhase:
     """The tenant's phase. `description` describes it without a final period, and is empty if nothing is in progress."""
 
-    phase: Phase
+    phase: UpgradePhase
     description: str = ""
     control_plane_done: bool = False
     """Whether the control plane has finished rolling out the release that the DPUs' hosts run."""
@@ -93,25 +93,27 @@ def tenant_phase(tenant: TenantCluster, peers: str) -> TenantPhase:
     target = goal if goal in known else peers
     left = next((version for version in known if version != target), "")
     if not peers:
-        return TenantPhase(Phase.SETTLED)
+        return TenantPhase(UpgradePhase.SETTLED)
     if not left:
         if goal and goal != peers:
             what = f"The tenant is about to move from release {peers} to {goal}, and its nodes have not begun"
-            return TenantPhase(Phase.ANNOUNCED, what, done)
-        return TenantPhase(Phase.SETTLED, control_plane_done=done)
+            return TenantPhase(UpgradePhase.ANNOUNCED, what, done)
+        return TenantPhase(UpgradePhase.SETTLED, control_plane_done=done)
     upgrade = f"The tenant is moving from release {left} to {target}"
     if peers != target:
         what = f"{upgrade}, and its ovnkube-node-dpu-host on the hosts of the DPUs still has {peers}"
-        return TenantPhase(Phase.PEERS_BEHIND, what, done)
+        return TenantPhase(UpgradePhase.PEERS_BEHIND, what, done)
     hung = ", which its network operator reports as hung" if _hung(node_set) else ""
     moving = f"{upgrade}: its nodes are being updated{_progress(node_set)}{hung}"
     if is_newer(target, left):
         if nodes != target or not _rolled_out(node_set):
-            return TenantPhase(Phase.NODES, f"{moving}, and its control plane comes after them", done)
-        return TenantPhase(Phase.CONTROL_PLANE, f"{upgrade}: its nodes are done, and its control plane is next", done)
+            return TenantPhase(UpgradePhase.NODES, f"{moving}, and its control plane comes after them", done)
+        return TenantPhase(
+            UpgradePhase.CONTROL_PLANE, f"{upgrade}: its nodes are done, and its control plane is next", done
+        )
     if control and not done:
-        return TenantPhase(Phase.CONTROL_PLANE, f"{upgrade}: its control plane goes first", done)
-    return TenantPhase(Phase.NODES, f"{moving}, after its control plane", done)
+        return TenantPhase(UpgradePhase.CONTROL_PLANE, f"{upgrade}: its control plane goes first", done)
+    return TenantPhase(UpgradePhase.NODES, f"{moving}, after its control plane", done)
 
 
 def _control_plane(tenant: TenantCluster) -> Obj | None:

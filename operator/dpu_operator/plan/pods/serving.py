@@ -9,8 +9,8 @@ import json
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import condition, creation_time, dig, is_ready, list_at, name_of, parse_time, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.pods.rollout import is_rolling
 
 NOTES_ANNOTATION = "dpu.openshift.io/rollout"

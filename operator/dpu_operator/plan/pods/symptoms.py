@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import chain
 
-from dpu_operator.reasons import Reason
+from dpu_operator.model.reasons import Reason
 
 MGMT_PORT = "k8s.ovn.org/node-mgmt-port"
 DPU_HOST_ADDR = "k8s.ovn.org/primary-dpu-host-addr"

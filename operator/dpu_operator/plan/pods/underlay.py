@@ -3,18 +3,18 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from dpu_operator.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.ovnkube.daemonset import DPU_CONF
 from dpu_operator.plan.pods.symptoms import shortened
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_operator.plan.tenant.ovnkube_conf import is_number
-from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 from dpu_shared.node_report import REACHED, NodeReport
 

@@ -8,14 +8,15 @@ import datetime as dt
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, parse_time, text_at
+from dpu_operator.model.kinds import Obj
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import override_variables
 from dpu_operator.plan.pods import crashes, serving, underlay
-from dpu_operator.plan.pods.explained import Finding, Served, describe, diagnose
+from dpu_operator.plan.pods.diagnosis import Finding, ServedHost, describe, diagnose
 from dpu_operator.plan.pods.symptoms import (
     DPU_HOST_ADDR,
     MGMT_PORT,
@@ -28,7 +29,6 @@ from dpu_operator.plan.pods.symptoms import (
 )
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import Topology
-from dpu_operator.reasons import Reason
 
 GRACE_PERIOD = dt.timedelta(minutes=10)
 """How long a DPU may be unready. A BlueField-2 needs minutes to reboot, and more to pull an image."""
@@ -58,7 +58,7 @@ _UPDATED_LEASE_LIMIT = 20
 
 
 @dataclass(frozen=True, slots=True)
-class Wait:
+class UnreadyDpu:
     """A DPU that is not ready, and why.
 
     `what` and `remedy` are message fragments without a final period. `current` means that the pod has the DaemonSet's
@@ -98,7 +98,7 @@ def waits(
     daemon_set: Obj | None,
     mapped: Mapping[str, str],
     topology: Topology | None,
-) -> tuple[Wait, ...]:
+) -> tuple[UnreadyDpu, ...]:
     """Return each DPU whose pod is not ready, or that was updated and does not serve its host, worst first.
 
     The result is empty if the pods cannot be read. `mapped` has the tenant node of each DPU.
@@ -112,7 +112,7 @@ def waits(
     mtu = underlay.running_mtu(infra) or underlay.tenant_mtu(tenant)
     tried = serving.on_trial(daemon_set, infra.pods, current)
     notes = serving.notes_of(daemon_set)
-    found: list[Wait] = []
+    found: list[UnreadyDpu] = []
     for pod in infra.pods:
         dpu = text_at(pod, "spec", "nodeName")
         target = mapped.get(dpu, "")
@@ -124,7 +124,7 @@ def waits(
         before = notes is not None and (not target or notes.excuse(dpu, node))
         down_since = parse_time(text_at(condition(node, "Ready"), "lastTransitionTime")) if stale else None
         late = (down_since or _since(pod, infra.now)) + GRACE_PERIOD <= infra.now
-        served = Served(
+        served = ServedHost(
             target,
             tenant_nodes.get(target),
             underlay.report_of(node),
@@ -144,7 +144,7 @@ def waits(
         if finding is None:
             continue
         found.append(
-            Wait(
+            UnreadyDpu(
                 dpu or name_of(pod),
                 finding.reason,
                 finding.what + serving.describe_expired_lease(tenant.leases.get(target), target, infra.now),
@@ -211,7 +211,7 @@ def _restarts_often(pod: Obj) -> bool:
     return any(crashes.restarts(each) >= crashes.FEW_RESTARTS for each in list_at(pod, "status", "containerStatuses"))
 
 
-def _diagnose_recovering(pod: Obj, served: Served) -> Finding | None:
+def _diagnose_recovering(pod: Obj, served: ServedHost) -> Finding | None:
     """Return the last failure of a pod that has just become ready again. `served` describes its DPU and host."""
     for container in list_at(pod, "status", "containerStatuses"):
         finding = _diagnose_container(pod, {**container, "ready": False}, served)
@@ -224,7 +224,7 @@ def _diagnose_recovering(pod: Obj, served: Served) -> Finding | None:
     return None
 
 
-def _diagnose_host(pod: Obj, served: Served, tenant: TenantCluster, now: dt.datetime) -> Finding | None:
+def _diagnose_host(pod: Obj, served: ServedHost, tenant: TenantCluster, now: dt.datetime) -> Finding | None:
     """Return why the host that `served` describes has no network although its DPU's pod is available, or None."""
     target = served.host
     if tenant.link.state is not LinkState.UP:
@@ -284,7 +284,7 @@ def _since(pod: Obj, now: dt.datetime) -> dt.datetime:
 
 
 def _diagnose_pod(
-    pod: Obj, node: Obj | None, served: Served, topology: Topology | None, *, mtu: underlay.Mtu | None
+    pod: Obj, node: Obj | None, served: ServedHost, topology: Topology | None, *, mtu: underlay.Mtu | None
 ) -> Finding:
     """Find out why a DPU's pod is not ready, from its status, ovnkube's log, and the DPU and host in `served`."""
     if node is not None and not is_ready(node):
@@ -314,7 +314,7 @@ def _diagnose_pod(
     return _diagnose_annotations(served, topology) or _describe_unready(main, served.tenant_node)
 
 
-def _diagnose_container(pod: Obj, container: Obj, served: Served) -> Finding | None:
+def _diagnose_container(pod: Obj, container: Obj, served: ServedHost) -> Finding | None:
     """Return the problem that the container's status shows, or None. `served` describes its DPU and host."""
     name, waiting = text_at(container, "name"), map_at(container, "state", "waiting")
     kubelet_reason = text_at(waiting, "reason")
@@ -362,7 +362,7 @@ def _diagnose_init(name: str, node: Obj | None, target: str) -> Finding:
     return Finding(Reason.SOME_PODS_NOT_READY, f"its pod is in init container {name}", "See that container's log")
 
 
-def _diagnose_annotations(served: Served, topology: Topology | None) -> Finding | None:
+def _diagnose_annotations(served: ServedHost, topology: Topology | None) -> Finding | None:
     """Return a diagnosis for the first annotation that ovnkube needs and the DPU's tenant node lacks, or None."""
     if served.tenant_node is None:
         return None

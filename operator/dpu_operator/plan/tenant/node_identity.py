@@ -10,12 +10,12 @@ import enum
 import re
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import dig, list_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.tenant.topology import Detection, Minor, Topology, minor_of
-from dpu_operator.reasons import Reason
 
 FIRST_RELEASE: Minor = (4, 14)
 """The first release whose network operator deploys node identity (bindata/network/node-identity)."""

@@ -17,9 +17,9 @@ from functools import lru_cache
 from itertools import takewhile
 from types import MappingProxyType
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.model.fields import list_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_shared.errors import UserError
 
 FUNCTION = "start-ovnkube-node"

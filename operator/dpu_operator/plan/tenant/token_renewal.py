@@ -6,9 +6,9 @@ same lifetime. Only tokens of the two accounts of `tenant-rbac` are renewed. Any
 
 import datetime as dt
 
-from dpu_operator.kinds import SECRET, SERVICE_ACCOUNT
 from dpu_operator.model.clusters import Credential, InfraCluster, LinkState, TenantCluster
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.kinds import SECRET, SERVICE_ACCOUNT
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, OPERATOR_ACCOUNT, Ref
 from dpu_operator.model.planned import Renewal
 

@@ -10,12 +10,12 @@ import ipaddress
 import re
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import dig, list_at, map_at, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.tenant import ovnkube_conf
-from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 
 VERSION_ANNOTATION = "release.openshift.io/version"

@@ -6,15 +6,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 
-from dpu_operator.image_references import DOCKER_HUB, Reference
-from dpu_operator.kinds import Obj
+from dpu_operator.model.image_references import DOCKER_HUB, Reference
+from dpu_operator.model.kinds import Obj
 
 KEY = ".dockerconfigjson"
 _HUB_NAMES = ("docker.io", "index.docker.io", "registry-1.docker.io")
 
 
 @dataclass(frozen=True, slots=True)
-class Login:
+class RegistryLogin:
     """A user name and a password. The repr shows neither."""
 
     user: str = field(repr=False)
@@ -28,7 +28,7 @@ class Login:
         return "Basic " + base64.b64encode(f"{self.user}:{self.password}".encode(errors="surrogateescape")).decode()
 
 
-_UNREADABLE = Login("", "")
+_UNREADABLE = RegistryLogin("", "")
 _SHOWN = 3
 
 
@@ -36,10 +36,10 @@ _SHOWN = 3
 class Logins:
     """The credentials of a pull secret, by `host[:port][/path]`. `problem` describes any invalid entries."""
 
-    entries: Mapping[str, Login] = field(default_factory=dict, repr=False)
+    entries: Mapping[str, RegistryLogin] = field(default_factory=dict, repr=False)
     problem: str = ""
 
-    def of(self, reference: Reference) -> Login | None:
+    def of(self, reference: Reference) -> RegistryLogin | None:
         """Return the entry with the longest path that contains the repository, as container engines do."""
         path = f"{reference.host}/{reference.repository}"
         while path:
@@ -71,7 +71,7 @@ def parse_logins(pull_secret: Obj | None) -> Logins:
     )
 
 
-def _login(entry: object) -> Login | None:
+def _login(entry: object) -> RegistryLogin | None:
     """Parse an entry. Return `_UNREADABLE` if it is invalid, and None if it has no credentials (a helper's entry)."""
     if not isinstance(entry, dict):
         return _UNREADABLE
@@ -84,7 +84,7 @@ def _login(entry: object) -> Login | None:
         user, _, password = packed.partition(":") if ":" in packed else ("", "", "")
     if user or identity:
         # docker pads the password with NUL bytes
-        return Login(user, password.rstrip("\0"), identity)
+        return RegistryLogin(user, password.rstrip("\0"), identity)
     return _UNREADABLE if any(entry.get(name) for name in ("username", "password", "auth")) else None
 
 

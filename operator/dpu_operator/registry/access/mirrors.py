@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from dpu_operator import image_references
-from dpu_operator.image_references import Reference
-from dpu_operator.kinds import Obj
+from dpu_operator.model import image_references
+from dpu_operator.model.image_references import Reference
+from dpu_operator.model.kinds import Obj
 
 _FIELDS = {
     "imageDigestMirrors": "digest",  # ImageDigestMirrorSet

@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from dpu_operator.kinds import Obj
+from dpu_operator.model.kinds import Obj
 from dpu_operator.registry.access.logins import Logins, parse_logins
 from dpu_operator.registry.access.mirrors import Mirrors, build_mirrors
 
 
 @dataclass(frozen=True, slots=True)
-class Sources:
+class RegistrySettings:
     """The settings for reaching registries.
 
     `authorities` are PEM bundles by `host[:port]` and `trusted` is a bundle for all hosts; both add to the system's
@@ -31,7 +31,7 @@ def build_sources(
     trusted: Iterable[str] = (),
     registries: Obj | None = None,
     remarks: Iterable[str] = (),
-) -> Sources:
+) -> RegistrySettings:
     """Build the registry settings of a cluster.
 
     Args:
@@ -58,7 +58,7 @@ def build_sources(
         insecure=_strings(registries, "insecureRegistries"),
         allowed=_strings(registries, "allowedRegistries"),
     )
-    return Sources(logins, mirrors, by_host, "\n".join(filter(None, trusted)), tuple(problems))
+    return RegistrySettings(logins, mirrors, by_host, "\n".join(filter(None, trusted)), tuple(problems))
 
 
 def _strings(settings: Obj | None, name: str) -> list[str]:

@@ -6,12 +6,12 @@ from typing import Any, cast
 
 import pytest
 
-from dpu_operator.apply.copier import Copier
-from dpu_operator.kinds import CONFIG_MAP, SECRET
+from dpu_operator.apply.copy_sync import Copier
 from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.kube.throttle import Throttle
+from dpu_operator.model.kinds import CONFIG_MAP, SECRET
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
-from dpu_operator.throttle import Throttle
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import NAMESPACE
 

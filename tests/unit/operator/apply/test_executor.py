@@ -8,9 +8,9 @@ from typing import Any, cast
 import pytest
 
 from dpu_operator.apply import executor
-from dpu_operator.apply.executor import Executor, Failure
-from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, SECRET, Kind
+from dpu_operator.apply.executor import Executor, FailedStep
 from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, SECRET, Kind
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete
 from tests.unit.operator.server import ApiServer
@@ -267,7 +267,7 @@ async def test_success_is_logged_without_content(caplog):
 
 async def test_other_kind_named_secret_keeps_its_message():
     other = Kind("example.com", "v1", "secrets", "Secret")
-    failure = Failure(step(Ref(other, NAMESPACE, "x")), ApiError(403, "Forbidden", "no"))
+    failure = FailedStep(step(Ref(other, NAMESPACE, "x")), ApiError(403, "Forbidden", "no"))
     assert failure.message.endswith("could not be written (HTTP 403 Forbidden: no).")
 
 

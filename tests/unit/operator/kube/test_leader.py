@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from dpu_operator.kinds import LEASE, POD
 from dpu_operator.kube import leader
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE, Leader, Process, Times
+from dpu_operator.model.kinds import LEASE, POD
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.server import ApiServer
 from tools.programs.waiting import until

@@ -2,9 +2,9 @@
 
 import pytest
 
-from dpu_operator.kinds import NODE, POD, Kind
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.permissions import Permissions
+from dpu_operator.model.kinds import NODE, POD, Kind
 from dpu_operator.model.objects import Ref
 
 USER = Kind("", "v1", "users", "User", namespaced=False)

@@ -7,11 +7,11 @@ import json
 
 import pytest
 
-from dpu_operator.kinds import ROLE_BINDING, SERVICE_ACCOUNT
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import WATCH_SECONDS, ListWatch
+from dpu_operator.model.kinds import ROLE_BINDING, SERVICE_ACCOUNT
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.credentials import account_of
 from dpu_operator.observe.watches import account

@@ -3,8 +3,8 @@
 import dataclasses
 
 from dpu_operator.commands.render import folder
-from dpu_operator.kinds import VALIDATING_WEBHOOK
 from dpu_operator.model.clusters import TenantKey, Visibility
+from dpu_operator.model.kinds import VALIDATING_WEBHOOK
 from dpu_operator.observe import snapshot
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR
 from tests.unit.operator.server import ApiServer

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.listwatch import Broken, Changed, Listed
 from dpu_operator.model.clusters import Seen, Visibility
+from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.watches import object_store as shelf_room
 from dpu_operator.observe.watches.journal import MOST

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator import plan as planning
-from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, SECRET
 from dpu_operator.model.clusters import UNSEEN_TENANT, LinkState, Seen, TenantKey, Visibility
+from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, SECRET
 from dpu_operator.model.objects import HASH_ANNOTATION, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Truth
 from dpu_operator.observe.scope import OPTIONAL, REQUIRED

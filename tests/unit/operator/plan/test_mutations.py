@@ -8,8 +8,8 @@ import time
 import pytest
 from hypothesis import settings
 
-from dpu_operator.kinds import kind_of
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.model.kinds import kind_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete, Truth
 from dpu_operator.observe.systemd_tree import load_tree

@@ -6,12 +6,12 @@ import dataclasses
 import pytest
 
 from dpu_operator import plan as planning
-from dpu_operator.kinds import DAEMON_SET
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
+from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.model.objects import OWNER_ANNOTATION
-from dpu_operator.plan.conditions.removing import SKIP_WAIT_ANNOTATION, retired
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.plan.maintenance.cases import HELD_FOR
+from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION, retired
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from tests.unit.operator.worlds import config_map, healthy
 

@@ -11,8 +11,8 @@ from functools import cache
 from importlib import resources
 from pathlib import Path
 
-from dpu_operator.kinds import MACHINE_CONFIG, SECRET
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
+from dpu_operator.model.kinds import MACHINE_CONFIG, SECRET
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing, infra_cluster
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes

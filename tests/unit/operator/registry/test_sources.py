@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dpu_operator import image_references
 from dpu_operator.kube.proxies import is_loopback, read_proxies
-from dpu_operator.registry.access.logins import Login, parse_logins
+from dpu_operator.model import image_references
+from dpu_operator.registry.access.logins import RegistryLogin, parse_logins
 from dpu_operator.registry.access.mirrors import build_mirrors
 from dpu_operator.registry.access.sources import build_sources
 from dpu_shared.tls import system_context
@@ -61,7 +61,7 @@ AUTHS = {
     ],
 )
 def test_longest_matching_entry_is_the_login(image, user, password):
-    assert parse_logins(secret(AUTHS)).of(reference(image)) == Login(user, password)
+    assert parse_logins(secret(AUTHS)).of(reference(image)) == RegistryLogin(user, password)
 
 
 @pytest.mark.parametrize(
@@ -287,7 +287,9 @@ def test_unreadable_settings_are_noted():
 def test_login_may_have_base64_line_breaks():
     wrapped = base64.encodebytes(b"robot:" + b"x" * 90).decode()
     assert "\n" in wrapped.strip()
-    assert parse_logins(secret({"quay.io": {"auth": wrapped}})).of(reference("quay.io/a:b")) == Login("robot", "x" * 90)
+    assert parse_logins(secret({"quay.io": {"auth": wrapped}})).of(reference("quay.io/a:b")) == RegistryLogin(
+        "robot", "x" * 90
+    )
 
 
 @pytest.mark.parametrize(

@@ -6,12 +6,12 @@ import dataclasses
 import datetime as dt
 import itertools
 
-from dpu_operator.kinds import EVENT, Obj
 from dpu_operator.kube.client import ApiError, Unreachable
+from dpu_operator.model.kinds import EVENT, Obj
 from dpu_operator.model.planned import NodeNote, Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.events import node_notes
 from dpu_operator.plan.nodes.mapping import Assignment, MappedNode, NodeMapping
-from dpu_operator.reasons import Reason
 from dpu_operator.report import node_events as notes_room
 from dpu_operator.report.events import node_event
 from dpu_operator.report.node_events import NodeNotes

@@ -9,7 +9,7 @@ import pytest
 
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import MESSAGE_LIMIT, Condition, Counts, NodeNote, TenantPlan, Truth
-from dpu_operator.reasons import known_reason
+from dpu_operator.model.reasons import known_reason
 from dpu_operator.report.events import event_for, is_bad, node_event
 from dpu_operator.report.status import build_status, changed_conditions
 from tests import libyaml as yaml

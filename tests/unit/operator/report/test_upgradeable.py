@@ -5,8 +5,8 @@ import asyncio
 import pytest
 import pytest_asyncio
 
-from dpu_operator.kinds import OPERATOR_CONDITION
 from dpu_operator.kube.errors import ApiError
+from dpu_operator.model.kinds import OPERATOR_CONDITION
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, TenantPlan, Truth
 from dpu_operator.report import upgradeable

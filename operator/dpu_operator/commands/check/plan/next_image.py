@@ -5,9 +5,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.commands.check.plan.prerequisites import CheckState
-from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.model.clusters import InfraCluster, Seen, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.image_references import Lookup, LookupNeeded
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref, lookups_for
@@ -15,7 +16,6 @@ from dpu_operator.plan.ovnkube.image_lookups import own_release_image, pending
 from dpu_operator.plan.ovnkube.image_search import COMPONENT, architectures, ovnkube_image, payload_architectures
 from dpu_operator.plan.pods.rollout import is_newer
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Detection, minor_of
-from dpu_operator.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True)

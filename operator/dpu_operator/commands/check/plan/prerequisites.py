@@ -4,10 +4,11 @@ import enum
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dpu_operator.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import DrainPermissions, InfraCluster, RequiredPermissions, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.observe.snapshot import OPERATOR, Installed
 from dpu_operator.plan.conditions import drain_gate_ready, nodes_mapped, tenant_credentials_valid
@@ -27,7 +28,6 @@ from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods import admission, rollout, underlay
 from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.topology import Detection, detect
-from dpu_operator.reasons import Reason
 
 
 class CheckState(enum.StrEnum):

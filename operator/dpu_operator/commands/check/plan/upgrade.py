@@ -5,10 +5,10 @@ from collections.abc import Iterable, Sequence
 
 from dpu_operator.commands.check.plan import next_image
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
-from dpu_operator.image_references import LookupNeeded
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import is_ready, name_of, text_at
+from dpu_operator.model.image_references import LookupNeeded
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods.rollout import is_newer, is_rolling, max_unavailable, running_release

@@ -7,7 +7,11 @@ from dataclasses import dataclass, field
 from dpu_operator.commands.gather.plan.layout import machine_configs
 from dpu_operator.commands.gather.plan.missing import Group, Missing
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, SINGLE
-from dpu_operator.kinds import (
+from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.leader import PLACE
+from dpu_operator.model.clusters import TenantCluster, TenantKey
+from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.kinds import (
     CLUSTER_OPERATOR,
     CLUSTER_SERVICE_VERSION,
     CLUSTER_VERSION,
@@ -47,10 +51,6 @@ from dpu_operator.kinds import (
     Kind,
     Obj,
 )
-from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.leader import PLACE
-from dpu_operator.model.clusters import TenantCluster, TenantKey
-from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, REQUIRED
 

@@ -11,11 +11,11 @@ from typing import Any
 from dpu_operator.commands.gather.plan.diagnostics import parse_diagnostics
 from dpu_operator.commands.gather.plan.layout import join, log_path
 from dpu_operator.commands.gather.plan.missing import Group, Missing
-from dpu_operator.kinds import POD, Obj
 from dpu_operator.kube import output
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.output import OutputLimits
 from dpu_operator.model.fields import full_name, list_at, name_of, text_at
+from dpu_operator.model.kinds import POD, Obj
 from dpu_operator.model.objects import Ref
 
 AT_ONCE = 24
@@ -26,7 +26,7 @@ _OUTPUT_LIMIT = 8 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Output:
+class OutputFile:
     """The content of one output file: a log's text or parsed diagnostics. If it is missing, `missing` says why."""
 
     path: str
@@ -45,12 +45,12 @@ class OutputReader:
         self._limits = limits
         self._slots = asyncio.Semaphore(AT_ONCE)
 
-    async def logs(self, pods: Iterable[Obj]) -> AsyncIterator[Output]:
+    async def logs(self, pods: Iterable[Obj]) -> AsyncIterator[OutputFile]:
         """Yield the pods' logs as they arrive."""
         async for result in _as_completed([self._logs(pod) for pod in pods]):
             yield result
 
-    async def dpus(self, dpus: Iterable[tuple[str, Sequence[Obj]]], *, units: bool) -> AsyncIterator[Output]:
+    async def dpus(self, dpus: Iterable[tuple[str, Sequence[Obj]]], *, units: bool) -> AsyncIterator[OutputFile]:
         """Yield the DPUs' logs and diagnostics as they arrive.
 
         Args:
@@ -61,7 +61,7 @@ class OutputReader:
         async for result in _as_completed([self._dpu(node, pods, units=units) for node, pods in dpus]):
             yield result
 
-    async def _dpu(self, node: str, pods: Sequence[Obj], *, units: bool) -> list[Output]:
+    async def _dpu(self, node: str, pods: Sequence[Obj], *, units: bool) -> list[OutputFile]:
         """Collect everything from one DPU. If it is unreachable, stop after one request to avoid more timeouts."""
         diagnostics = await self._diagnostics(node, pods)
         if diagnostics[0].unreachable:
@@ -69,17 +69,17 @@ class OutputReader:
         more = [self._logs(pod) for pod in pods] + ([self._units(node)] if units else [])
         return [*diagnostics, *(result for found in await asyncio.gather(*more) for result in found)]
 
-    async def _logs(self, pod: Obj) -> list[Output]:
+    async def _logs(self, pod: Obj) -> list[OutputFile]:
         """Collect the logs of a pod. If several are missing, report only the first error."""
         found = await asyncio.gather(*(self._log(pod, *each) for each in containers(pod)))
         missing = [result.missing for result in found if result.missing]
         collected = [result for result in found if not result.missing]
         if missing:
             message = f"{len(missing)} of {len(found)} logs of Pod {full_name(pod)}: {missing[0].message}."
-            collected.append(Output("", missing=Missing(message, Group.POD_LOGS, full_name(pod))))
+            collected.append(OutputFile("", missing=Missing(message, Group.POD_LOGS, full_name(pod))))
         return collected
 
-    async def _log(self, pod: Obj, container: str, name: str) -> Output:
+    async def _log(self, pod: Obj, container: str, name: str) -> OutputFile:
         ref = Ref(POD, text_at(pod, "metadata", "namespace"), name_of(pod))
         path = log_path(str(ref.namespace), ref.name, container, name)
         async with self._slots:
@@ -88,10 +88,10 @@ class OutputReader:
                     self._cluster, ref, container, self._limits, previous=name == "previous"
                 )
             except ClusterError as error:
-                return Output(path, missing=Missing(_short(error)))
-        return Output(path, _text(log))
+                return OutputFile(path, missing=Missing(_short(error)))
+        return OutputFile(path, _text(log))
 
-    async def _units(self, node: str) -> list[Output]:
+    async def _units(self, node: str) -> list[OutputFile]:
         """Combine the journals of the agent's units into one file, with a heading for each."""
         path = join("dpus", node, "agent.log")
         logs: list[str] = []
@@ -101,14 +101,14 @@ class OutputReader:
                     log = await output.unit_log(self._cluster, node, unit, self._limits)
                 except ClusterError as error:
                     message = f"The agent's log on {node}: {_short(error)}."
-                    return [Output(path, missing=Missing(message, Group.AGENT_LOG, node))]
+                    return [OutputFile(path, missing=Missing(message, Group.AGENT_LOG, node))]
                 logs += [f"-- {unit}.service --\n{_text(log)}"] if log else []
-        return [Output(path, "\n".join(logs))]
+        return [OutputFile(path, "\n".join(logs))]
 
-    async def _diagnostics(self, node: str, pods: Sequence[Obj]) -> list[Output]:
-        def failed(why: str, *, unreachable: bool = False) -> Output:
+    async def _diagnostics(self, node: str, pods: Sequence[Obj]) -> list[OutputFile]:
+        def failed(why: str, *, unreachable: bool = False) -> OutputFile:
             missing = Missing(f"The diagnostics of {node}: {why}.", Group.DIAGNOSTICS, node)
-            return Output("", missing=missing, unreachable=unreachable)
+            return OutputFile("", missing=missing, unreachable=unreachable)
 
         found, mark = diagnostics_container(pods), secrets.token_hex(8)
         if found is None:
@@ -122,7 +122,7 @@ class OutputReader:
             except ClusterError as error:
                 return [failed(_short(error), unreachable=not isinstance(error, ApiError) or error.status >= 500)]
         collected = parse_diagnostics(_text(printed), mark)
-        files = (Output(join("dpus", node, f"{name}.json"), data=data) for name, data in collected.data.items())
+        files = (OutputFile(join("dpus", node, f"{name}.json"), data=data) for name, data in collected.data.items())
         return [*files, *map(failed, collected.missing)]
 
 
@@ -135,7 +135,7 @@ def _text(raw: bytes) -> str:
     return raw.decode("utf-8", "replace")
 
 
-async def _as_completed(requests: Sequence[Any]) -> AsyncIterator[Output]:
+async def _as_completed(requests: Sequence[Any]) -> AsyncIterator[OutputFile]:
     for done in asyncio.as_completed(requests):
         for result in await done:
             yield result

@@ -7,10 +7,9 @@ from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
 from dpu_operator.commands.status.plan.trouble import Trouble
-from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES, Course
 from dpu_operator.model.health import State, Subject
+from dpu_operator.model.reasons import RESOLVES, USUALLY_RESOLVES, Course, Reason, known_reason
 from dpu_operator.plan.conditions.summary import WARNINGS, good_status
-from dpu_operator.reasons import Reason, known_reason
 
 Data = Mapping[str, Any]
 CSS_CLASSES = {
@@ -34,7 +33,7 @@ class Rated(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Tenant:
+class TenantSummary:
     """A tenant of the summary, with the records of its DPUs and of its hosts without a DPU."""
 
     given: Data
@@ -94,11 +93,13 @@ def cause_link(record: Data) -> Data | None:
     return None if record["ok"] else next(same)
 
 
-def tenants(summary: Data) -> list[Tenant]:
+def tenants(summary: Data) -> list[TenantSummary]:
     records = defaultdict(list)
     for record in (*summary["dpus"], *summary["hostsWithoutDpu"]):
         records[record["tenant"]].append(record)
-    return [Tenant(each, records[each["name"]], _rated(each, records[each["name"]])) for each in summary["tenants"]]
+    return [
+        TenantSummary(each, records[each["name"]], _rated(each, records[each["name"]])) for each in summary["tenants"]
+    ]
 
 
 def _rated(tenant: Data, records: Sequence[Data]) -> list[Rated]:
@@ -138,7 +139,7 @@ def causes(summary: Data) -> list[Cause]:
     )
 
 
-def _causes(tenant: Tenant) -> Iterable[Cause]:
+def _causes(tenant: TenantSummary) -> Iterable[Cause]:
     name = tenant.given["name"]
     for rank, (trouble, state, listed) in enumerate(tenant.troubles):
         if listed:

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 from xml.etree import ElementTree as ET
 
 from dpu_operator.commands.gather.page import causes
-from dpu_operator.commands.gather.page.causes import CSS_CLASSES, Cause, Tenant
+from dpu_operator.commands.gather.page.causes import CSS_CLASSES, Cause, TenantSummary
 from dpu_operator.commands.gather.page.elements import Child, element, format_message, to_html
 from dpu_operator.commands.status.plan.tenant import in_words
 from dpu_operator.model.health import State
@@ -106,7 +106,7 @@ def _fault(cause: Cause) -> ET.Element:
     return element("li", element("div", heading, where), element("div", *content), element("p", *names, class_="names"))
 
 
-def _tenant(tenant: Tenant, attributes: dict[str, str]) -> ET.Element:
+def _tenant(tenant: TenantSummary, attributes: dict[str, str]) -> ET.Element:
     name, pool, release = (tenant.given[key] for key in ("name", "pool", "release"))
     conditions = sorted(
         ((tenant.condition_state(condition), condition) for condition in tenant.given["conditions"]),
@@ -144,7 +144,7 @@ def _broken_between_words(name: str) -> Iterator[Child]:
         yield part
 
 
-def _health_text(dpus: Iterable[Mapping[str, Any]], tenants: Sequence[Tenant] = ()) -> str:
+def _health_text(dpus: Iterable[Mapping[str, Any]], tenants: Sequence[TenantSummary] = ()) -> str:
     """Summarize the health of the DPUs, and of the tenants if theirs is worse."""
     found = Counter(map(causes.state_of, dpus))
     return _dpus(found) + _besides(causes.worst(found), tenants)
@@ -164,7 +164,7 @@ def _dpus(found: Counter[State]) -> str:
     return ", ".join([first.format(f" of {total:,} DPUs"), *(each.format("") for each in rest)])
 
 
-def _besides(dpus: State, tenants: Sequence[Tenant]) -> str:
+def _besides(dpus: State, tenants: Sequence[TenantSummary]) -> str:
     """Return a clause such as ", but the tenant is …" if a tenant's state is worse than the DPUs', or ''."""
     state = causes.worst(tenant.state for tenant in tenants)
     if list(State).index(state) >= list(State).index(dpus):

@@ -8,8 +8,8 @@ import re
 from collections.abc import Iterable
 from functools import lru_cache
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
 
 _PART = re.compile(r"[A-Za-z0-9]+")
 _HEX = re.compile(r"(?<![0-9A-Fa-f])(?:[0-9A-Fa-f]{12}|[0-9A-Fa-f]{16})(?![0-9A-Fa-f])")

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterable, Mapping
 from urllib.parse import quote, unquote
 
-from dpu_operator.kinds import NAMESPACE, NODE, Obj, kind_of
 from dpu_operator.model.fields import map_at, name_of, text_at
+from dpu_operator.model.kinds import NAMESPACE, NODE, Obj, kind_of
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 

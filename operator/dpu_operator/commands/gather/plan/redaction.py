@@ -18,7 +18,7 @@ from dpu_operator.commands.gather.plan.secret_patterns import (
     names_a_secret,
     without_secrets,
 )
-from dpu_operator.kinds import Obj
+from dpu_operator.model.kinds import Obj
 
 _DROPPED = ("kubectl.kubernetes.io/last-applied-configuration", "openshift.io/token-secret.value")
 """Annotations that repeat a whole object, or a token."""

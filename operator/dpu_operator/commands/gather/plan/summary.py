@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import full_name, list_at, map_at, text_at
+from dpu_operator.model.kinds import Obj
 
 EVENTS = 2000
 """The most Events in the summary. The gathered directories contain all of them."""

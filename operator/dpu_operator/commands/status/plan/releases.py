@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Mapping
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.pods import rollout

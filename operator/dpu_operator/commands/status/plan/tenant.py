@@ -8,11 +8,12 @@ from typing import Any
 
 from dpu_operator.commands.status.plan.releases import releases
 from dpu_operator.commands.status.plan.trouble import Trouble, independent_troubles, troubles, unread
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, name_of, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import host_drain_proceeds, host_pods_connected
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health import findings, records
@@ -24,11 +25,10 @@ from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import serving, waiting
 from dpu_operator.plan.tenant.topology import Topology
-from dpu_operator.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True)
-class Tenant:
+class TenantStatus:
     """One OVNKubeConfig, named `<namespace>/<name>`."""
 
     name: str
@@ -53,7 +53,7 @@ class Tenant:
         return [*first, *(fact for fact in own if all(fact.reason != trouble.reason for trouble in first))]
 
 
-def observe(infra: InfraCluster, tenant: TenantCluster) -> Tenant:
+def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     """Evaluate the health records from a command's own observation, and from what the operator has published."""
     members = pool_state.members(infra.pool.object, infra.nodes)
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
@@ -65,7 +65,7 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> Tenant:
     known = dataclasses.replace(known, current=infra.operator_running is True)
     health = records.evaluate(infra, tenant, mapping=mapping, waits=waits, conditions=conditions, findings=known)
     nodes = {name_of(node): is_ready(node) for node in tenant.nodes}
-    return Tenant(infra.owner, (*unread(infra), *troubles(infra)), health, releases(infra), nodes)
+    return TenantStatus(infra.owner, (*unread(infra), *troubles(infra)), health, releases(infra), nodes)
 
 
 def _unpublished(conditions: list[Condition]) -> Iterator[Fact]:
@@ -77,7 +77,7 @@ def _unpublished(conditions: list[Condition]) -> Iterator[Fact]:
             yield Fact(subjects[each.type], State.HEALTHY if fine else State.UNKNOWN, each.message, each.reason)
 
 
-def _waits(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping) -> tuple[waiting.Wait, ...]:
+def _waits(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping) -> tuple[waiting.UnreadyDpu, ...]:
     daemon_set = infra.live.get(daemon_set_ref(infra.namespace))
     if serving.notes_of(daemon_set) is None:  # during a rollout, ready pods are evaluated too
         nodes = indexed(infra.nodes)
@@ -97,7 +97,7 @@ LINK_STATES = {State.HEALTHY: "ok", State.UNKNOWN: "unknown"}
 """The `state` of a fact in the `links` of the JSON output. All other states are shown as `broken`."""
 
 
-def as_data(tenant: Tenant, record: Health, *, with_cause: bool = False) -> dict[str, Any]:
+def as_data(tenant: TenantStatus, record: Health, *, with_cause: bool = False) -> dict[str, Any]:
     """Return a record as `status`, `explain` and `gather` print it in JSON."""
     cause = record.cause
     data: dict[str, Any] = {

@@ -4,13 +4,13 @@ import datetime as dt
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.health import State
+from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition
+from dpu_operator.model.reasons import Course, Reason, known_reason
 from dpu_operator.plan.conditions import summary
-from dpu_operator.reasons import Course, Reason, known_reason
 
 NO_OPERATOR = (
     "No operator is running in this cluster, so changes are not applied, and this status may be out of date. "

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan.checks.result import Finding, warning
 from dpu_operator.hosts.plan.workloads import list_names, list_pods
-from dpu_operator.kinds import DISRUPTION_BUDGET, Obj
 from dpu_operator.model.fields import dig, full_name, is_ready, labels_of, text_at
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, Obj
 from dpu_operator.model.selectors import matches
 from dpu_operator.plan.maintenance.pods import is_terminating
 

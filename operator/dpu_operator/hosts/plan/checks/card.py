@@ -16,8 +16,8 @@ from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Wait, quoted
 from dpu_operator.hosts.plan.tenant_objects import DEVICE_PLUGIN_GATE, blocks_device_plugin
-from dpu_operator.kinds import NETWORK_CONFIG_POLICY, NETWORK_STATE, SRIOV_NODE_STATE, Obj
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import NETWORK_CONFIG_POLICY, NETWORK_STATE, SRIOV_NODE_STATE, Obj
 from dpu_operator.plan.nodes.mac_addresses import annotated, normalize
 
 _BRIDGE = "br-ex"

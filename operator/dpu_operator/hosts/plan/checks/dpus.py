@@ -6,10 +6,11 @@ from dpu_operator.hosts.model import Readiness
 from dpu_operator.hosts.plan import hand_over, steps
 from dpu_operator.hosts.plan.checks.result import Finding, failed, pending, warning
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
-from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import condition, list_at, map_at, text_at
+from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import tenant_credentials_valid
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.ovnkube.daemonset import SCRIPTS
@@ -17,7 +18,6 @@ from dpu_operator.plan.pods import underlay
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.topology import detect
-from dpu_operator.reasons import Reason
 
 
 def operator(dpu: ServingDpu, readiness: Readiness) -> Iterator[Finding]:

@@ -11,8 +11,8 @@ from dpu_operator.hosts.plan.checks.result import Check, Finding, check, failed,
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement.forecast import INPUTS, Harm, Risk, forecast
 from dpu_operator.hosts.plan.state import HostState
-from dpu_operator.kinds import DISRUPTION_BUDGET, Obj
 from dpu_operator.model.fields import is_ready, list_at, text_at
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, Obj
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.maintenance.pods import is_static

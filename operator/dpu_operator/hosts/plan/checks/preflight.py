@@ -13,7 +13,7 @@ from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
-from dpu_operator.kinds import MACHINE_CONFIG, MUTATING_POLICY, SRIOV_NODE_STATE
+from dpu_operator.model.kinds import MACHINE_CONFIG, MUTATING_POLICY, SRIOV_NODE_STATE
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import is_in_transition

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan.steps import Wait
-from dpu_operator.kinds import Kind
+from dpu_operator.model.kinds import Kind
 
 
 class Result(enum.StrEnum):

@@ -11,14 +11,24 @@ from dpu_operator.hosts.plan.placement.replicas import CONTROLLERS, FUNCTION, Re
 from dpu_operator.hosts.plan.placement.scheduler import Scheduler, required_terms
 from dpu_operator.hosts.plan.state import FULL_OVNKUBE, TAINT, network_label
 from dpu_operator.hosts.plan.workloads import has_pod_network
-from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, NAMESPACE, POD, STATEFUL_SET, VOLUME, VOLUME_CLAIM, Obj
 from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import (
+    CRON_JOB,
+    DAEMON_SET,
+    DEPLOYMENT,
+    NAMESPACE,
+    POD,
+    STATEFUL_SET,
+    VOLUME,
+    VOLUME_CLAIM,
+    Obj,
+)
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.pods import controller_of, has_ended, is_static, is_terminating
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
-from dpu_operator.plan.nodes.host_label import BGP_LABEL, POOL_LABEL, PROGRESS, Progress, is_in_transition
+from dpu_operator.plan.nodes.host_label import BGP_LABEL, POOL_LABEL, PROGRESS, HostProgress, is_in_transition
 
 INPUTS = (POD, NAMESPACE, VOLUME, VOLUME_CLAIM, *CONTROLLERS.values())
 
@@ -173,7 +183,7 @@ def _afterwards(node: Obj, seen: Observation, *, selected: bool) -> Obj:
         marks = dict([network_label(seen.side.tenant), (POOL_LABEL, ""), (BGP_LABEL, "")])
         labels = {key: value for key, value in labels.items() if key not in marks}
         taints = [each for each in taints if each["key"] != HOST_LABEL]
-        handing_over = text_at(node, "metadata", "annotations", PROGRESS) == Progress.HANDING_OVER
+        handing_over = text_at(node, "metadata", "annotations", PROGRESS) == HostProgress.HANDING_OVER
         if seen.infra is not None if selected else handing_over:
             labels, taints = labels | marks, [*taints, TAINT]
             host, port = seen.host(name), dict(seen.plan.ports).get(name)

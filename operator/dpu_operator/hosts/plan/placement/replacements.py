@@ -4,8 +4,8 @@ from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan.placement.replicas import workload_name
 from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.workloads import controller_name
-from dpu_operator.kinds import POD, Obj
 from dpu_operator.model.fields import condition, text_at
+from dpu_operator.model.kinds import POD, Obj
 from dpu_operator.plan.maintenance.pods import is_terminating
 from dpu_operator.plan.maintenance.reboots import SANDBOX
 

@@ -12,7 +12,8 @@ from dpu_operator.hosts.plan.placement import resources
 from dpu_operator.hosts.plan.state import network_label
 from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL, NETWORK, PRIMARY_LABEL, TOLERATION
 from dpu_operator.hosts.plan.workloads import has_pod_network
-from dpu_operator.kinds import (
+from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import (
     CRON_JOB,
     DAEMON_SET,
     DEPLOYMENT,
@@ -24,7 +25,6 @@ from dpu_operator.kinds import (
     STATEFUL_SET,
     Obj,
 )
-from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL, Ref
 from dpu_operator.plan.maintenance.pods import controller_of, is_static
 from dpu_operator.plan.maintenance.reboots import is_device

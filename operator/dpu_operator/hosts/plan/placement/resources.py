@@ -5,8 +5,8 @@ import re
 from collections import Counter
 from fractions import Fraction
 
-from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import list_at, map_at
+from dpu_operator.model.kinds import Obj
 
 Amounts = Counter[str]
 """Thousandths of each resource's unit."""

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan.placement import resources
 from dpu_operator.hosts.plan.placement.replicas import FUNCTION, Replica
-from dpu_operator.kinds import NAMESPACE, VOLUME, VOLUME_CLAIM, Obj
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.kinds import NAMESPACE, VOLUME, VOLUME_CLAIM, Obj
 from dpu_operator.model.selectors import is_tolerated, matches, matches_node
 from dpu_operator.plan.maintenance.pods import UNSCHEDULABLE, tolerates
 

@@ -6,8 +6,8 @@ import pytest
 
 from dpu_operator.commands.add_tenant import revocation
 from dpu_operator.commands.add_tenant.admission import Consent, decide
-from dpu_operator.kinds import NODE
 from dpu_operator.model.clusters import Seen, Visibility
+from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from dpu_shared.errors import UserError
 from dpu_shared.node_report import HOST_PF_MACS

@@ -4,7 +4,7 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.commands.add_tenant.endpoint import CA, Sources, candidates, changed_parts, warnings
+from dpu_operator.commands.add_tenant.endpoint import CA, EndpointSources, candidates, changed_parts, warnings
 from dpu_operator.commands.add_tenant.kubeconfigs import encode
 from dpu_operator.kube.access import Access
 from dpu_shared.errors import UserError
@@ -22,44 +22,44 @@ def authorities(sources, stored):
 
 
 def test_stored_entry_is_tried_first_and_unchanged():
-    first, *others = candidates(Sources(ADMIN, cluster_ca="cluster"), STORED)
+    first, *others = candidates(EndpointSources(ADMIN, cluster_ca="cluster"), STORED)
     assert first == STORED
     assert others == [STORED | {CA: encode("admin")}, STORED | {CA: encode("cluster")}]
     assert (changed_parts(first, STORED), changed_parts(others[0], STORED)) == ([], ["CA"])
 
 
 def test_given_ca_is_the_only_one():
-    assert authorities(Sources(ADMIN, given_ca="given"), STORED) == [encode("given")]
+    assert authorities(EndpointSources(ADMIN, given_ca="given"), STORED) == [encode("given")]
 
 
 @pytest.mark.parametrize("node_identity", [True, False])
 def test_stored_ca_is_never_dropped(node_identity):
-    assert authorities(Sources(admin(ca_pem=""), node_identity=node_identity), STORED) == [STORED[CA]]
+    assert authorities(EndpointSources(admin(ca_pem=""), node_identity=node_identity), STORED) == [STORED[CA]]
 
 
 @pytest.mark.parametrize(("node_identity", "tried"), [(True, []), (False, [None])])
 def test_node_identity_needs_a_ca(node_identity, tried):
-    assert authorities(Sources(admin(ca_pem=""), node_identity=node_identity), None) == tried
+    assert authorities(EndpointSources(admin(ca_pem=""), node_identity=node_identity), None) == tried
 
 
 @pytest.mark.parametrize("node_identity", [True, False])
 def test_node_identity_gets_no_tls_server_name(node_identity):
-    entry = candidates(Sources(admin(tls_server_name="api"), node_identity=node_identity), None)[0]
+    entry = candidates(EndpointSources(admin(tls_server_name="api"), node_identity=node_identity), None)[0]
     assert ("tls-server-name" in entry) != node_identity
 
 
 def test_another_address_needs_the_server_option():
     stored = STORED | {"server": "https://api-int.tenant.example.com:6443"}
     with pytest.raises(UserError, match="points to https://api-int"):
-        candidates(Sources(ADMIN), stored)
-    assert candidates(Sources(ADMIN, stored["server"]), stored)[0] == stored
-    assert candidates(Sources(ADMIN, ADMIN.server), stored) == [{"server": ADMIN.server, CA: encode("admin")}]
+        candidates(EndpointSources(ADMIN), stored)
+    assert candidates(EndpointSources(ADMIN, stored["server"]), stored)[0] == stored
+    assert candidates(EndpointSources(ADMIN, ADMIN.server), stored) == [{"server": ADMIN.server, CA: encode("admin")}]
 
 
 @pytest.mark.parametrize("changes", [{"insecure": True}, {"server": "http://localhost:8001"}])
 def test_unverified_server_is_rejected(changes):
     with pytest.raises(UserError, match="does not verify"):
-        candidates(Sources(admin(**changes)), None)
+        candidates(EndpointSources(admin(**changes)), None)
 
 
 @pytest.mark.parametrize(
@@ -71,11 +71,11 @@ def test_unverified_server_is_rejected(changes):
     ],
 )
 def test_what_only_this_machine_has_is_reported_once(changes, warning):
-    entry = candidates(Sources(admin(**changes), node_identity=False), None)[0]
+    entry = candidates(EndpointSources(admin(**changes), node_identity=False), None)[0]
     (found,) = warnings(entry, None, admin(**changes))
     assert warning in found
     assert not list(warnings(entry, entry, admin(**changes)))
 
 
 def test_ordinary_address_has_no_warning():
-    assert not list(warnings(candidates(Sources(ADMIN), None)[0], None, ADMIN))
+    assert not list(warnings(candidates(EndpointSources(ADMIN), None)[0], None, ADMIN))

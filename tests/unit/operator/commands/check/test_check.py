@@ -14,10 +14,10 @@ import pytest
 from dpu_operator import cli
 from dpu_operator.commands.check import check
 from dpu_operator.commands.render import folder
-from dpu_operator.kinds import NODE
 from dpu_operator.kube.concurrency import AT_ONCE
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import OPTIONAL, REQUIRED
 from dpu_shared.errors import UserError

@@ -2,9 +2,9 @@
 
 import pytest
 
-from dpu_operator.kinds import NAMESPACE, NETWORK_ATTACHMENT
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.clusters import UNSEEN_TENANT
+from dpu_operator.model.kinds import NAMESPACE, NETWORK_ATTACHMENT
 from dpu_operator.observe.networks import MULTICAST_ANNOTATION, with_networks
 from tests.unit.operator.checklist import checklist
 from tests.unit.operator.stage import network_attachment

@@ -7,9 +7,9 @@ import pytest
 
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.plan.prerequisites import CheckState
-from dpu_operator.kinds import DAEMON_SET
 from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, Seen, Visibility
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.observe.snapshot import Installed
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL

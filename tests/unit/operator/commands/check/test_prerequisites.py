@@ -5,8 +5,8 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.kinds import DAEMON_SET, NODE
 from dpu_operator.kube.leader import Process
+from dpu_operator.model.kinds import DAEMON_SET, NODE
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from dpu_operator.observe import snapshot
 from dpu_operator.plan.nodes.variables import node_env_ref

@@ -7,8 +7,8 @@ import pytest
 
 from dpu_operator.commands.check.plan.prerequisites import CheckState
 from dpu_operator.commands.check.plan.upgrade import upgrade_lines
-from dpu_operator.image_references import Lookup
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
+from dpu_operator.model.image_references import Lookup
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 from tests.unit.operator.plan.worlds import (

@@ -6,9 +6,9 @@ import io
 import pytest
 
 from dpu_operator.commands.delete_all import delete_all
-from dpu_operator.kinds import LEASE, OVN_KUBE_CONFIG
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE
+from dpu_operator.model.kinds import LEASE, OVN_KUBE_CONFIG
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.hostile_kubeconfigs import MARK, good, written
 from tests.unit.operator.server import ApiServer

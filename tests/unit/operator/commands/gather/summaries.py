@@ -5,7 +5,7 @@ import datetime as dt
 
 from dpu_operator.commands.gather.gather import health_summary
 from dpu_operator.commands.gather.plan.missing import Missing, grouped
-from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
+from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, observe
 from dpu_operator.commands.status.plan.trouble import by_conditions
 from dpu_operator.model.health import Fact, Health, State
 from tests.unit.operator.worlds import NOW
@@ -28,7 +28,7 @@ def dpu(
         else Fact(link, State.HEALTHY, f"{link} of {name} is healthy.")
         for link in (*LINKS, *(["drain"] if broken == "drain" else []))
     )
-    return as_data(Tenant(tenant, (), (), {name: "4.20.3"}), Health(name, f"host-of-{name}", facts))
+    return as_data(TenantStatus(tenant, (), (), {name: "4.20.3"}), Health(name, f"host-of-{name}", facts))
 
 
 def condition(kind, status, reason, message="It says so."):

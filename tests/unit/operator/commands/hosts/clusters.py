@@ -5,7 +5,7 @@ import asyncio
 from dpu_operator.commands.render import folder
 from dpu_operator.hosts import observe as hosts
 from dpu_operator.hosts.plan import compose
-from dpu_operator.kinds import (
+from dpu_operator.model.kinds import (
     INFRASTRUCTURE,
     MACHINE_CONFIG_POOL,
     MUTATING_WEBHOOK,

@@ -6,7 +6,7 @@ because the operator's plugin would otherwise request reboots.
 
 import re
 
-from dpu_operator.kinds import NODE, SRIOV_NODE_STATE, SRIOV_POLICY
+from dpu_operator.model.kinds import NODE, SRIOV_NODE_STATE, SRIOV_POLICY
 
 SUPPORTED = {("15b3", "a2d6"), ("15b3", "a2dc"), ("15b3", "1017"), ("8086", "158b")}
 MAX_FUNCTIONS = 128

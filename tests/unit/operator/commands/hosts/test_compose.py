@@ -7,7 +7,14 @@ import pytest
 
 from dpu_operator.hosts.plan.changes import changes, rebooting, unserved
 from dpu_operator.hosts.plan.names import OFFLOAD_REF
-from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE, OPERATOR_NETWORK, SRIOV_CONFIG
+from dpu_operator.model.kinds import (
+    CONFIG_MAP,
+    MACHINE_CONFIG,
+    MACHINE_CONFIG_POOL,
+    NODE,
+    OPERATOR_NETWORK,
+    SRIOV_CONFIG,
+)
 from dpu_operator.model.objects import HOST_LABEL, SRIOV_NAMESPACE, Ref, ref_of
 from dpu_operator.plan.delivery.ignition import verify
 from dpu_shared.node_report import HOST_PF_MACS, NodeReport, State

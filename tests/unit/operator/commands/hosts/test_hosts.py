@@ -6,8 +6,8 @@ import json
 import pytest
 
 from dpu_operator.commands.hosts import hosts
-from dpu_operator.kinds import CONFIG_MAP, NODE, SRIOV_POLICY
 from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.model.kinds import CONFIG_MAP, NODE, SRIOV_POLICY
 from dpu_operator.model.objects import Ref
 from tests import libyaml as yaml
 from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters

@@ -2,8 +2,8 @@
 
 import pytest
 
-from dpu_operator.kinds import INFRASTRUCTURE, MACHINE_CONFIG_POOL, NODE
 from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.kinds import INFRASTRUCTURE, MACHINE_CONFIG_POOL, NODE
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.operator.commands.hosts.clusters import HOST_LABEL, HOSTS, Clusters, obj
 from tests.unit.operator.worlds import TENANT_NAMESPACE, central

@@ -7,11 +7,11 @@ import pytest
 
 from dpu_operator.hosts.observe import NODES
 from dpu_operator.hosts.watched_list import WatchedList
-from dpu_operator.kinds import NODE
 from dpu_operator.kube.budget import MIB, TenantBudget
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.server import ApiServer

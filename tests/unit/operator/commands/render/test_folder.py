@@ -10,8 +10,8 @@ import yaml
 from dpu_operator import plan as planning
 from dpu_operator.commands.files import yaml_files
 from dpu_operator.commands.render import folder
-from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET
 from dpu_operator.model.clusters import LinkState, Seen, TenantKey, Visibility
+from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.credentials import read
 from dpu_operator.observe.related_images import related_images

@@ -11,11 +11,20 @@ import pytest
 
 from dpu_operator.commands.status import explain, fleet, names, status
 from dpu_operator.commands.status.options import StatusOptions
-from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, LEASE, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, POD, SECRET
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.health import Subject
+from dpu_operator.model.kinds import (
+    CONFIG_MAP,
+    DAEMON_SET,
+    LEASE,
+    MACHINE_CONFIG_POOL,
+    NODE,
+    OVN_KUBE_CONFIG,
+    POD,
+    SECRET,
+)
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR

@@ -10,10 +10,10 @@ import pytest
 from dpu_operator import plan as planning
 from dpu_operator.commands.render import folder
 from dpu_operator.commands.tenant_rbac import tenant_rbac
-from dpu_operator.kinds import CONFIG_MAP, OVN_KUBE_CONFIG
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.kinds import CONFIG_MAP, OVN_KUBE_CONFIG
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe.scope import REQUIRED
 from dpu_operator.plan.tenant.topology import Topology

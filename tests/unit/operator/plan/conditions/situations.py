@@ -8,7 +8,7 @@ from dpu_operator.plan.features.evaluate import Features
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
-from dpu_operator.plan.pods.rollout import Following, Phase, TenantPhase
+from dpu_operator.plan.pods.rollout import Following, TenantPhase, UpgradePhase
 from dpu_operator.plan.tenant.topology import Detection, Topology
 from dpu_shared.host_config import HostConfig
 from tests.unit.operator.plan.delivery.worlds import healthy_infra
@@ -31,7 +31,7 @@ def situation(**changes):
         "copies": (),
         "foreign": (),
         "image": ImageChoice("image", "4.20.1", "infra", "", matched=True),
-        "following": Following("4.20.1", TenantPhase(Phase.SETTLED)),
+        "following": Following("4.20.1", TenantPhase(UpgradePhase.SETTLED)),
         "waits": (),
         "maintenance": None,
         "reboots": None,

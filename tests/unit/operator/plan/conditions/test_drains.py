@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 import pytest
 
-from dpu_operator.kinds import NODE, POD
 from dpu_operator.model.clusters import DrainPermissions, InfraCluster, Seen, TenantCluster, Visibility
+from dpu_operator.model.kinds import NODE, POD
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.health import drains as drain_facts

@@ -8,10 +8,10 @@ import pytest
 
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.planned import Condition, Problem, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import machine_config_applied
 from dpu_operator.plan.conditions.machine_config_applied import refusal, wake_at
 from dpu_operator.plan.delivery.conflict import conflict, conflict_problem
-from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig, Mode
 from tests.unit.operator.plan.delivery.worlds import (
     OLD,

@@ -6,7 +6,8 @@ import dataclasses
 import pytest
 
 from dpu_operator.model.clusters import Seen, Visibility
-from dpu_operator.plan.conditions.removing import SKIP_WAIT_ANNOTATION, removal
+from dpu_operator.plan.conditions.removing import removal
+from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION
 from tests.unit.operator.plan.delivery.worlds import (
     OLD,
     TARGET,

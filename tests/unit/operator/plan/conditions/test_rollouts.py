@@ -6,15 +6,15 @@ import pytest
 
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, OWNER_ANNOTATION
 from dpu_operator.model.planned import Problem, Truth
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import version_aligned
 from dpu_operator.plan.conditions.ovnkube_ready import of_daemon_set
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods.pace import unless_held
 from dpu_operator.plan.pods.rollout import max_unavailable_pods
-from dpu_operator.plan.pods.waiting import Wait
+from dpu_operator.plan.pods.waiting import UnreadyDpu
 from dpu_operator.plan.tenant.topology import detect
-from dpu_operator.reasons import Reason
 from tests.unit.operator.plan.conditions.situations import situation
 from tests.unit.operator.plan.delivery.worlds import healthy_infra
 from tests.unit.operator.plan.pods.releases import NEW, OLD, following, tenant
@@ -43,7 +43,7 @@ def daemon_set(wanted=5, updated=5, ready=5, max_unavailable=1):
 
 
 def wait(dpu, reason="OvnKubeFailing", *, current=True, late=False):
-    return Wait(dpu, reason, "its ovnkube says so", "Fix it", current=current, late=late)
+    return UnreadyDpu(dpu, reason, "its ovnkube says so", "Fix it", current=current, late=late)
 
 
 def ready(live, *waits, note=""):

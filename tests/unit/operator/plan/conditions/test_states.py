@@ -6,10 +6,11 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.model.clusters import UNSEEN_TENANT, LinkState, TenantLink
+from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import FIELD_MANAGER, HASH_ANNOTATION, MANAGED_BY_LABEL, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Condition, Problem, Truth
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.plan.conditions import (
     hosts_configured,
     nodes_mapped,
@@ -26,7 +27,6 @@ from dpu_operator.plan.nodes.mapping import MappedNode, NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant.topology import Detection, Topology
-from dpu_operator.reasons import Reason, known_reason
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.operator.plan.conditions.situations import situation

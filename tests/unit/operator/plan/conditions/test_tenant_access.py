@@ -16,11 +16,11 @@ from dpu_operator.model.clusters import (
     Visibility,
 )
 from dpu_operator.model.planned import Condition, Problem, Truth
+from dpu_operator.model.reasons import Course, Reason
 from dpu_operator.plan.conditions import tenant_cluster_api_server_unreachable, tenant_credentials_valid
 from dpu_operator.plan.conditions.tenant_credentials_valid import wake_at, warning_time
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant.node_identity import Identity, IdentityMethod
-from dpu_operator.reasons import Course, Reason
 from dpu_operator.report.events import is_bad
 from tests.unit.operator.plan.delivery.worlds import NOW, healthy_infra
 

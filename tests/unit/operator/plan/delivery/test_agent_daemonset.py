@@ -7,8 +7,8 @@ import pytest
 
 from dpu_operator import plan as planning
 from dpu_operator.commands.render import folder
-from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Truth
 from dpu_operator.plan.delivery import pool_state

@@ -8,7 +8,7 @@ import pytest
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.conditions.machine_config_applied import condition as applied
-from dpu_operator.plan.delivery.disruption import Effect, Outcome, of_next_render, of_update
+from dpu_operator.plan.delivery.disruption import Effect, Impact, of_next_render, of_update
 from dpu_operator.plan.delivery.machineconfig import machine_config
 from dpu_shared.host_config import HostConfig, Mode
 from tests import libyaml as yaml
@@ -120,14 +120,12 @@ def test_unit_policy_also_covers_drop_ins():
     new["spec"]["config"]["systemd"] = copy.deepcopy(old["spec"]["config"]["systemd"])
     new["spec"]["config"]["systemd"]["units"][0]["dropins"] = [{"name": "10-x.conf", "contents": "[Service]\n"}]
     covered = policies(units=[{"name": UNIT, "actions": actions("DaemonReload", "Restart")}])
-    assert updating(covered, old, new) == Outcome(
-        Effect.NONE, f"the NodeDisruptionPolicy of unit {UNIT} specifies that"
-    )
-    assert updating(policies(units=[]), old, new) == Outcome(
+    assert updating(covered, old, new) == Impact(Effect.NONE, f"the NodeDisruptionPolicy of unit {UNIT} specifies that")
+    assert updating(policies(units=[]), old, new) == Impact(
         Effect.REBOOTED, f"no NodeDisruptionPolicy covers unit {UNIT}"
     )
     mixed = policies(units=[{"name": UNIT, "actions": actions("Drain", "Restart")}])
-    assert updating(mixed, old, new) == Outcome(
+    assert updating(mixed, old, new) == Impact(
         Effect.DRAINED, f"the NodeDisruptionPolicy of unit {UNIT} specifies that"
     )
 
@@ -140,7 +138,7 @@ def test_change_outside_any_policy_always_reboots(change):
     new = rendered_config()
     new["spec"].update(change)
     (field,) = change
-    assert updating(for_files(**{"/": "None"}), rendered_config(), new) == Outcome(
+    assert updating(for_files(**{"/": "None"}), rendered_config(), new) == Impact(
         Effect.REBOOTED, f"a change of {field} always requires a reboot"
     )
 
@@ -148,7 +146,7 @@ def test_change_outside_any_policy_always_reboots(change):
 def test_ssh_keys_follow_their_own_policy():
     old, new = rendered_config(), rendered_config(kernelType="", extensions=None)
     new["spec"]["config"]["passwd"] = {"users": []}
-    assert updating(policies(sshkey={"actions": actions("None")}), old, new) == Outcome(
+    assert updating(policies(sshkey={"actions": actions("None")}), old, new) == Impact(
         Effect.NONE, "the NodeDisruptionPolicy of the SSH keys specifies that"
     )
     found = updating(policies(sshkey={"actions": actions("Reboot")}), old, new)
@@ -195,7 +193,7 @@ def test_documented_policy_reboots_on_install_and_removal(*, removed):
     without = copy.deepcopy(ours)
     without["spec"]["config"].update(storage={}, systemd={})
     found = updating(documented(), *((ours, without) if removed else (without, ours)))
-    assert found == Outcome(Effect.REBOOTED, f"no NodeDisruptionPolicy covers file {REMOVAL}")
+    assert found == Impact(Effect.REBOOTED, f"no NodeDisruptionPolicy covers file {REMOVAL}")
 
 
 def late(infra, *, paused=False):

@@ -5,8 +5,8 @@ import dataclasses
 import pytest
 
 from dpu_operator.commands.check.plan.prerequisites import CheckState, infra_lines
-from dpu_operator.kinds import DAEMON_SET
 from dpu_operator.model.clusters import Seen, Visibility
+from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.observe.snapshot import Installed
 from tests.unit.operator.plan.delivery.test_agent_daemonset import running

@@ -4,8 +4,8 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG, NODE
 from dpu_operator.model.clusters import Visibility
+from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG, NODE
 from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.plan.delivery import by_kind
 from dpu_operator.plan.delivery.conflict import conflict

@@ -4,9 +4,9 @@ import dataclasses
 import datetime as dt
 
 from dpu_operator.commands.status.plan.tenant import observe
-from dpu_operator.kinds import NODE
 from dpu_operator.model.clusters import DrainPermissions, TenantKey, Visibility
 from dpu_operator.model.fields import is_ready
+from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import host_ovnkube_pod
 from dpu_operator.plan.maintenance.cases import HELD_FOR

@@ -5,10 +5,10 @@ from unittest import mock
 
 from dpu_operator.commands.status import fleet
 from dpu_operator.commands.status.plan.tenant import observe
-from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.clusters import LinkState
+from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL
 from dpu_operator.observe import snapshot
 from tests.unit.operator.plan.partial.simulation import merged
 from tests.unit.operator.server import ApiServer

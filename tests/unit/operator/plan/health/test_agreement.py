@@ -16,9 +16,9 @@ from dpu_operator.commands.status import explain, status
 from dpu_operator.commands.status.plan.tenant import as_data
 from dpu_operator.model.clusters import LinkState
 from dpu_operator.model.health import State, Subject
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan import compose
 from dpu_operator.plan.layout import build_layout
-from dpu_operator.reasons import Reason
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_operator.report.status import build_status
 from tests.unit.operator.plan.health.faults import command_view

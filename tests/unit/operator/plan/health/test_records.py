@@ -9,9 +9,9 @@ import pytest
 from dpu_operator.commands.status.explain import text
 from dpu_operator.commands.status.plan.tenant import as_data, in_words
 from dpu_operator.commands.status.status import is_healthy
-from dpu_operator.kinds import NODE
 from dpu_operator.model.clusters import DpuPermissions, LinkState, Visibility
 from dpu_operator.model.health import Fact, State, Subject
+from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.health import findings
 from dpu_operator.plan.health.hosts import WITHOUT_DPU_LIMIT

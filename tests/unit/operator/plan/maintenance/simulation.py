@@ -8,8 +8,7 @@ import contextlib
 import dataclasses
 import datetime as dt
 
-from dpu_operator.apply.drains import is_empty
-from dpu_operator.kinds import DISRUPTION_BUDGET, NODE, NODE_MAINTENANCE, POD, Obj
+from dpu_operator.apply.drain_worker import is_empty
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.clusters import (
     UNSEEN_TENANT,
@@ -20,12 +19,13 @@ from dpu_operator.model.clusters import (
     Visibility,
 )
 from dpu_operator.model.fields import is_ready
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostWork, Patch
-from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds, removing
+from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.health import drains as drain_facts
-from dpu_operator.plan.maintenance import cases, gate, steps
+from dpu_operator.plan.maintenance import cases, gate, host_drains, steps
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, is_terminating
@@ -220,7 +220,7 @@ class Simulation:
         return cases.evaluate(
             infra, tenant,
             members=members, mapped=mapped, current={}, config_hash=HASH, most=self.most, wanted=self.wanted,
-            retired=removing.retired(infra),
+            retired=host_drains.retired(infra),
         )  # fmt: skip
 
     def plan(self, old=0):

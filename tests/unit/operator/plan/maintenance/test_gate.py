@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from dpu_operator.kinds import DISRUPTION_BUDGET, REPLICA_SET
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, REPLICA_SET
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.maintenance import gate
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE

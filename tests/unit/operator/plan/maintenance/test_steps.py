@@ -5,8 +5,8 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD
 from dpu_operator.model.clusters import DrainPermissions
+from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD
 from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostWork, Patch
 from dpu_operator.plan.maintenance import steps

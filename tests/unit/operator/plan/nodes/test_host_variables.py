@@ -5,10 +5,10 @@ import dataclasses
 import pytest
 
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import MappedNode, NodeMapping
 from dpu_operator.plan.nodes.variables import TenantNetwork, assignments, node_env, node_env_ref
 from dpu_operator.plan.tenant.topology import Topology
-from dpu_operator.reasons import Reason
 from tests.unit.operator.plan.worlds import example_infra, example_tenant, planned
 
 LABEL = "network.operator.openshift.io/dpu-host"

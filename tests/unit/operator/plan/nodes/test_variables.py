@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dpu_operator.kinds import CONFIG_MAP
+from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import HASH_ANNOTATION, Ref
 from dpu_operator.plan.nodes.mapping import Assignment, MappedNode, NodeMapping
 from dpu_operator.plan.nodes.variables import PERMITTED, TenantNetwork, assignments, containers, node_env

@@ -8,9 +8,9 @@ import hypothesis
 import pytest
 from hypothesis import strategies as st
 
-from dpu_operator.image_references import Lookup
-from dpu_operator.kinds import DAEMON_SET
 from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.image_references import Lookup
+from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.ovnkube.image import ARCHITECTURES_ANNOTATION, ORIGIN_ANNOTATION, choose, lookups_for
 from dpu_operator.plan.ovnkube.image_search import architectures, ovnkube_image

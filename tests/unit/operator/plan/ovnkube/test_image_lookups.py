@@ -5,8 +5,8 @@ import dataclasses
 import pytest
 
 from dpu_operator import plan as planning
-from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.model.clusters import UNSEEN_TENANT, TenantKey
+from dpu_operator.model.image_references import Lookup, LookupNeeded
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.ovnkube.image import lookups_for
 from dpu_operator.plan.ovnkube.image_lookups import DEFAULT_RELEASES, pending, release_images, same_release

@@ -4,9 +4,9 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.image_references import Lookup
-from dpu_operator.kinds import DIGEST_MIRRORS
 from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.image_references import Lookup
+from dpu_operator.model.kinds import DIGEST_MIRRORS
 from dpu_operator.plan.ovnkube.image import choose, lookups_for
 from dpu_operator.plan.ovnkube.image_policy import ImagePolicy
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dpu_operator.kinds import SECRET
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.model.kinds import SECRET
 from dpu_operator.model.objects import HASH_ANNOTATION, OWNER_ANNOTATION
 from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube.tenant_copies import copy_objects, copy_one, copy_ref, kept_copies, malformed, required

@@ -5,10 +5,10 @@ import datetime as dt
 import json
 from functools import cache, reduce
 
-from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG
 from dpu_operator.model.changes import Change, Changes
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, TenantLink, Visibility
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Apply, Patch
 from dpu_operator.plan import full_plan, partial_plan, plan

@@ -8,7 +8,7 @@ from dpu_operator.model.clusters import UNSEEN_TENANT, TenantKey
 from dpu_operator.plan.pods.rollout import (
     HUNG_ANNOTATION,
     Following,
-    Phase,
+    UpgradePhase,
     behind,
     follow,
     is_newer,
@@ -20,47 +20,51 @@ from tests.unit.operator.plan.pods.releases import NEW, OLD, following, tenant, 
 from tests.unit.operator.plan.worlds import changed, has_problem_and_hint, with_object
 
 PHASES = {
-    "all is done": (tenant(), Phase.SETTLED, ""),
+    "all is done": (tenant(), UpgradePhase.SETTLED, ""),
     "a goal": (
         tenant(goal=NEW),
-        Phase.ANNOUNCED,
+        UpgradePhase.ANNOUNCED,
         "is about to move from release 4.20.3 to 4.21.0, and its nodes have not begun",
     ),
     "only the hosts": (
         tenant(NEW, goal=NEW),
-        Phase.NODES,
+        UpgradePhase.NODES,
         "from release 4.20.3 to 4.21.0: its nodes are being updated",
     ),
     "half of the nodes": (
         tenant(NEW, NEW, goal=NEW, new=2),
-        Phase.NODES,
+        UpgradePhase.NODES,
         "its nodes are being updated (2 of 4), and its control plane comes after",
     ),
-    "all nodes": (tenant(NEW, NEW, goal=NEW), Phase.CONTROL_PLANE, "its nodes are done, and its control plane is next"),
-    "up": (tenant(NEW, NEW, NEW, NEW), Phase.SETTLED, ""),
+    "all nodes": (
+        tenant(NEW, NEW, goal=NEW),
+        UpgradePhase.CONTROL_PLANE,
+        "its nodes are done, and its control plane is next",
+    ),
+    "up": (tenant(NEW, NEW, NEW, NEW), UpgradePhase.SETTLED, ""),
     "the hosts late": (
         tenant(OLD, NEW, OLD, NEW),
-        Phase.PEERS_BEHIND,
+        UpgradePhase.PEERS_BEHIND,
         "its ovnkube-node-dpu-host on the hosts of the DPUs still has 4.20.3",
     ),
-    "without a goal": (tenant(NEW, OLD, OLD, ""), Phase.NODES, "from release 4.20.3 to 4.21.0"),
-    "no dpu-host": (tenant("", NEW, OLD, NEW), Phase.CONTROL_PLANE, "its control plane is next"),
+    "without a goal": (tenant(NEW, OLD, OLD, ""), UpgradePhase.NODES, "from release 4.20.3 to 4.21.0"),
+    "no dpu-host": (tenant("", NEW, OLD, NEW), UpgradePhase.CONTROL_PLANE, "its control plane is next"),
     "rollback, at the start": (
         tenant(OLD, NEW, NEW, OLD),
-        Phase.CONTROL_PLANE,
+        UpgradePhase.CONTROL_PLANE,
         "from release 4.21.0 to 4.20.3: its control plane goes first",
     ),
     "rollback, in progress": (
         tenant(OLD, NEW, OLD, OLD, done=False),
-        Phase.CONTROL_PLANE,
+        UpgradePhase.CONTROL_PLANE,
         "its control plane goes first",
     ),
     "rollback, then the nodes": (
         tenant(OLD, NEW, OLD, OLD),
-        Phase.NODES,
+        UpgradePhase.NODES,
         "its nodes are being updated, after its control plane",
     ),
-    "rollback, masters not visible": (tenant(OLD, NEW, "", OLD), Phase.NODES, "its nodes are being updated"),
+    "rollback, masters not visible": (tenant(OLD, NEW, "", OLD), UpgradePhase.NODES, "its nodes are being updated"),
 }
 
 
@@ -82,7 +86,7 @@ def test_hung_tenant_rollout_is_reported():
 
 def test_central_ovn_has_its_control_plane_in_a_daemon_set():
     world = with_object(tenant(NEW, NEW, "", NEW), TenantKey.MASTER_DAEMON_SET, workload(OLD, kind="DaemonSet"))
-    assert tenant_phase(world, NEW).phase is Phase.CONTROL_PLANE
+    assert tenant_phase(world, NEW).phase is UpgradePhase.CONTROL_PLANE
     world = with_object(world, TenantKey.MASTER_DAEMON_SET, workload(NEW, kind="DaemonSet"))
     assert tenant_phase(world, NEW).control_plane_done
 

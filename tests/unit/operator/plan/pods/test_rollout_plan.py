@@ -4,8 +4,8 @@ import copy
 import dataclasses
 import datetime as dt
 
-from dpu_operator.kinds import DAEMON_SET
 from dpu_operator.model.clusters import TenantKey, Visibility
+from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.model.planned import Apply, Truth
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 from tests.unit.operator.plan.tenant.identities import webhook

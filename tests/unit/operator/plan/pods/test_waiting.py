@@ -6,8 +6,8 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.model.clusters import Visibility
+from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.ovnkube.daemonset import DPU_CONF
 from dpu_operator.plan.pods import symptoms, underlay

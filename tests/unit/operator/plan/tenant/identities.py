@@ -3,8 +3,8 @@
 import base64
 import dataclasses
 
-from dpu_operator.kinds import SECRET
 from dpu_operator.model.clusters import Credential, Seen, TenantKey, Visibility
+from dpu_operator.model.kinds import SECRET
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.hostile_kubeconfigs import CLIENT, b64, good, written
 from tests.unit.operator.plan.worlds import changed, example_infra, example_tenant, with_object

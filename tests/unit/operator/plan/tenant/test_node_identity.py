@@ -12,6 +12,7 @@ from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.clusters import Credential, Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import (
     BOOTSTRAP,
     MOUNT,
@@ -22,7 +23,6 @@ from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import (
 from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.node_identity import IdentityMethod, Webhook, find
 from dpu_operator.plan.tenant.topology import Topology, detect
-from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 from tests import libyaml as yaml
 from tests.unit.operator.hostile_kubeconfigs import (

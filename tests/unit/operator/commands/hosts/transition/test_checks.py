@@ -6,7 +6,9 @@ import json
 import pytest
 
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, NETWORK_REF, SRIOV_CONFIG_REF
-from dpu_operator.kinds import (
+from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.kube.leader import PLACE
+from dpu_operator.model.kinds import (
     CONFIG_MAP,
     INFRASTRUCTURE,
     MACHINE_CONFIG,
@@ -18,8 +20,6 @@ from dpu_operator.kinds import (
     SECRET,
     SRIOV_POLICY,
 )
-from dpu_operator.kube.errors import ApiError, Unreachable
-from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.objects import Ref
 from dpu_shared.node_report import State
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj, port

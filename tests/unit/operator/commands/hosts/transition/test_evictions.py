@@ -1,7 +1,7 @@
 """A transition treats the responses to its evictions as `kubectl drain` does."""
 
-from dpu_operator.kinds import DISRUPTION_BUDGET, NAMESPACE
 from dpu_operator.kube.errors import ApiError
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, NAMESPACE
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import SHOP, pod
 

@@ -2,7 +2,7 @@
 
 import json
 
-from dpu_operator.kinds import NAMESPACE
+from dpu_operator.model.kinds import NAMESPACE
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST
 

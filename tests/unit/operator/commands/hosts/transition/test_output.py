@@ -8,8 +8,8 @@ import pytest
 
 from dpu_operator.hosts import rollout
 from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
-from dpu_operator.kinds import NODE
 from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, pod
 from tests.unit.operator.test_cli import CONFIG, is_error_with_hint

@@ -2,7 +2,7 @@
 
 import pytest
 
-from dpu_operator.kinds import DISRUPTION_BUDGET, MACHINE_CONFIG, MACHINE_OS_BUILD, MACHINE_OS_CONFIG
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, MACHINE_CONFIG, MACHINE_OS_BUILD, MACHINE_OS_CONFIG
 from dpu_operator.model.objects import ref_of
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj
 from tests.unit.operator.commands.hosts.transition.test_checks import findings

@@ -3,8 +3,8 @@
 import pytest
 
 from dpu_operator.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF
-from dpu_operator.kinds import SRIOV_POLICY
 from dpu_operator.kube.errors import ApiError
+from dpu_operator.model.kinds import SRIOV_POLICY
 from dpu_operator.model.objects import RESOURCE_ANNOTATION
 from tests.unit.operator.commands.hosts.clusters import obj, policy, port
 from tests.unit.operator.commands.hosts.transition.world import HOST, mac_of

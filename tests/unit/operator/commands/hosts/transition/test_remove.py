@@ -6,8 +6,8 @@ import pytest
 
 from dpu_operator.hosts.plan import tenant_objects
 from dpu_operator.hosts.plan.names import ATTACHMENT_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
-from dpu_operator.kinds import MACHINE_CONFIG, POD, SERVICE_ACCOUNT
 from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.model.kinds import MACHINE_CONFIG, POD, SERVICE_ACCOUNT
 from dpu_operator.model.objects import ref_of
 from tests.unit.operator.commands.hosts.clusters import obj, policy
 from tests.unit.operator.commands.hosts.transition.world import HOST

@@ -11,8 +11,8 @@ import pytest
 
 from dpu_operator.hosts import rollout
 from dpu_operator.hosts.plan.names import HOSTS_REF
-from dpu_operator.kinds import DISRUPTION_BUDGET, NODE, POD, SRIOV_NODE_STATE
 from dpu_operator.kube.errors import ApiError
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, NODE, POD, SRIOV_NODE_STATE
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import SHOP, pod
 from tools.lab.cluster import mco_rules

@@ -10,7 +10,7 @@ from dpu_operator.hosts.plan import agenda
 from dpu_operator.hosts.plan.agenda import Agenda, Stop
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.survey import Direction, rules_of, survey
-from dpu_operator.kinds import NODE, OVN_KUBE_CONFIG
+from dpu_operator.model.kinds import NODE, OVN_KUBE_CONFIG
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, EVICTED, FAILED_CHECKS, MOVED_BY, POOL_LABEL, PROGRESS

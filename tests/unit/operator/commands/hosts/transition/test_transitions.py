@@ -4,8 +4,8 @@ import pytest
 
 from dpu_operator.hosts.plan.changes import changes
 from dpu_operator.hosts.plan.names import HOSTS_REF
-from dpu_operator.kinds import DISRUPTION_BUDGET
 from dpu_operator.kube.errors import Unreachable
+from dpu_operator.model.kinds import DISRUPTION_BUDGET
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
 from tools.lab.cluster import mco_rules

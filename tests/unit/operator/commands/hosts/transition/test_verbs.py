@@ -7,8 +7,8 @@ import pytest
 import yaml
 
 from dpu_operator.commands.hosts import host_list
-from dpu_operator.kinds import OVN_KUBE_CONFIG
 from dpu_operator.kube.errors import Unreachable
+from dpu_operator.model.kinds import OVN_KUBE_CONFIG
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.commands.hosts.transition.world import HOST
 from tests.unit.operator.test_cli import CONFIG

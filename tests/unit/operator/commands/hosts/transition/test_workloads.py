@@ -4,7 +4,8 @@ import pytest
 
 from dpu_operator.hosts import transition
 from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL, TOLERATION
-from dpu_operator.kinds import (
+from dpu_operator.kube.errors import ApiError
+from dpu_operator.model.kinds import (
     CRON_JOB,
     DAEMON_SET,
     DEPLOYMENT,
@@ -18,7 +19,6 @@ from dpu_operator.kinds import (
     VOLUME,
     VOLUME_CLAIM,
 )
-from dpu_operator.kube.errors import ApiError
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj
 from tests.unit.operator.commands.hosts.transition.test_checks import findings
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod

@@ -7,8 +7,8 @@ import datetime as dt
 import json
 import uuid
 
-from dpu_operator.kinds import DAEMON_SET, LEASE, NODE, POD, SECRET, VALIDATING_WEBHOOK
 from dpu_operator.model.clusters import Seen, Visibility
+from dpu_operator.model.kinds import DAEMON_SET, LEASE, NODE, POD, SECRET, VALIDATING_WEBHOOK
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.observe.scope import tenant_node
 from dpu_operator.plan.maintenance import cases

@@ -8,8 +8,8 @@ import pytest
 from dpu_operator.commands.verify import arguments
 from dpu_operator.hosts.verify import admission, plan
 from dpu_operator.hosts.verify.diagnosis import traffic_lines
-from dpu_operator.kinds import ADMIN_POLICY, BASELINE_POLICY, EGRESS_FIREWALL, NETWORK_POLICY, POD
 from dpu_operator.kube.client import ApiError
+from dpu_operator.model.kinds import ADMIN_POLICY, BASELINE_POLICY, EGRESS_FIREWALL, NETWORK_POLICY, POD
 from tests.unit.operator.commands.hosts.verify.test_verification import (
     HOST,
     LAYOUT,

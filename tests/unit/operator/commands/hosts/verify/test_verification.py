@@ -11,15 +11,15 @@ import pytest
 from dpu_operator.hosts.verify import plan, traffic
 from dpu_operator.hosts.verify.diagnosis import Flows, Traffic, offload_line, traffic_lines
 from dpu_operator.hosts.verify.plan import Check
-from dpu_operator.kinds import EVENT, NAMESPACE, POD, SERVICE
 from dpu_operator.kube.client import ApiError, Unreachable
+from dpu_operator.model.kinds import EVENT, NAMESPACE, POD, SERVICE
 from dpu_operator.plan.nodes.host_label import PROGRESS
 from dpu_shared.errors import UserError
 from tests.unit.operator.worlds import healthy
 
 HOST, OTHER = "dpu-host-0", "dpu-host-1"
 READY = [{"type": "Ready", "status": "True"}]
-LAYOUT = plan.Layout(
+LAYOUT = plan.Participants(
     HOST, "192.0.2.31", "chassis-1", "worker-0", "192.0.2.21", OTHER, frozenset({HOST, OTHER}), "ovnkube"
 )
 PASSED = {check: {} for check in Check if check not in (Check.PODS, Check.OFFLOAD)}

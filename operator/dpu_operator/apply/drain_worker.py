@@ -1,0 +1,306 @@
+"""Drains hosts before their DPUs go down, and uncordons them afterwards.
+
+This runs outside the reconcile loop, because an eviction may be blocked for an hour.
+"""
+
+import asyncio
+import logging
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from dpu_operator.apply.eviction import EvictionState, evict
+from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.model.fields import dig, name_of
+from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Obj
+from dpu_operator.model.objects import CORDONED
+from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, NodeNote, Patch
+from dpu_operator.observe.scope import host_pod, node_maintenance, tenant_node
+from dpu_operator.plan.maintenance import steps as planned
+from dpu_operator.plan.maintenance.cases import takes_slot
+from dpu_operator.plan.maintenance.pods import pods_to_evict
+
+if TYPE_CHECKING:
+    from dpu_operator.model.objects import Ref
+
+logger = logging.getLogger(__name__)
+
+AT_ONCE = 10
+"""Maximum concurrent requests. A host may have 250 pods."""
+AGAIN = 5.0
+"""Seconds before a rejected step is retried, as in `kubectl drain`."""
+SETTLING = 0.5
+"""Seconds to let the watches catch up after a step turned out to be stale."""
+LATE = "late"
+"""The outcome of a step that was planned for a state that no longer exists."""
+FAILED = "failed"
+"""The outcome of a step that is retried without being reported in the status. The log has the error."""
+TRIES, PAUSE = 10, 1.0
+"""Attempts to release hosts, and the seconds between them. A maintenance operator may have to release them first."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Outcome:
+    """The result of a step."""
+
+    why: str = ""
+    """Empty on success. Otherwise LATE, FAILED, or the tenant's error message."""
+    subject: str = ""
+    """The pod's UID or the node's name that the tenant's error is about."""
+    forbidden: bool = False
+    """Whether the tenant returned 403, because of a missing permission or an admission policy."""
+
+
+DrainSlots = defaultdict[str, asyncio.Lock]
+"""One lock per tenant, held while a host is cordoned. Two OVNKubeConfigs for the same tenant plan independently."""
+
+
+class DrainWorker:
+    """Executes each host step of a plan once, then triggers a new plan for whatever remains.
+
+    Args:
+        infra: the infra API server.
+        locks: shared with the workers of the other OVNKubeConfigs.
+        on_change: called when steps have finished, and when failed steps are due for a retry.
+        post_event: posts an Event on a tenant Node.
+        wrote: called with the result of a Patch, or None if it completed a deletion, so that the next plan sees it.
+
+    """
+
+    def __init__(
+        self,
+        infra: Cluster,
+        locks: DrainSlots,
+        *,
+        on_change: Callable[[], None],
+        post_event: Callable[[NodeNote, Cluster], Awaitable[None]],
+        wrote: Callable[[Patch, Obj | None], None],
+    ) -> None:
+        self._infra = infra
+        self._locks = locks
+        self._post_event = post_event
+        self._wrote = wrote
+        self._on_change = on_change
+        self._task: asyncio.Task[None] | None = None
+        self._closed = False
+        self._done: dict[tuple[Ref, str], float] = {}
+        """The event loop time of each recently completed step, by object and reason."""
+        self.refusals: Mapping[str, str] = {}
+        """The tenant's error message for the last rejected step, by pod UID or node name."""
+        self.forbidden: frozenset[str] = frozenset()
+        """The keys of `refusals` that got a 403, which suggests that permissions were revoked."""
+
+    def offer(self, steps: Iterable[HostStep], tenant: Cluster | None) -> None:
+        """Start these steps, unless earlier ones are still running. In that case a later plan offers them again.
+
+        Args:
+            steps: the host steps of one plan.
+            tenant: the tenant's API server. If None, steps in the tenant are skipped.
+
+        """
+        steps = tuple(steps)
+        if steps and self._task is None and not self._closed:
+            self._task = asyncio.create_task(self._work(steps, tenant), name="hosts of DPUs")
+        elif not steps:
+            self.refusals, self.forbidden = {}, frozenset()
+
+    async def _work(self, steps: tuple[HostStep, ...], tenant: Cluster | None) -> None:
+        slots = asyncio.Semaphore(AT_ONCE)
+
+        async def limited(step: HostStep) -> _Outcome:
+            async with slots:
+                return await self._execute_step(step, tenant)
+
+        now = asyncio.get_running_loop().time()
+        self._done = {what: at for what, at in self._done.items() if at + AGAIN > now}
+        try:
+            if any((step.ref, step.why) in self._done for step in steps):
+                await asyncio.sleep(AGAIN)  # another controller keeps reverting this step
+            results = await asyncio.gather(*(limited(step) for step in steps))
+            self._done |= {(step.ref, step.why): now for step, each in zip(steps, results, strict=True) if not each.why}
+            refused = {each.subject: each.why for each in results if each.subject}
+            changed, self.refusals = refused != self.refusals, refused
+            self.forbidden = frozenset(each.subject for each in results if each.forbidden)
+            if refused and changed:
+                self._on_change()  # update the status now; new steps wait until this task ends
+            if refused or any(each.why is FAILED for each in results):
+                await asyncio.sleep(AGAIN)
+            elif any(each.why is LATE for each in results):
+                await asyncio.sleep(SETTLING)
+        finally:
+            self._task = None
+        self._on_change()
+
+    async def _execute_step(self, step: HostStep, tenant: Cluster | None) -> _Outcome:
+        in_tenant = not isinstance(step, Patch) or step.in_tenant
+        cluster = tenant if in_tenant else self._infra
+        if cluster is None:
+            return _Outcome(LATE)
+        if isinstance(step, Evict):
+            return await _evict(step, cluster)
+        if isinstance(step, Patch) and step.empty_host and (obstacle := await _check_drained(step, tenant)):
+            return obstacle
+        try:
+            async with (
+                self._locks[cluster.access.host] if isinstance(step, Patch) and step.max_cordoned else nullcontext()
+            ):
+                if (
+                    isinstance(step, Patch)
+                    and step.max_cordoned
+                    and len(await others_cordoned(step.ref.name, cluster)) >= step.max_cordoned
+                ):
+                    return _Outcome(LATE)
+                patched = await _send(step, cluster)
+        except ClusterError as error:
+            return _handle_failure(step, error, _subject(step) if in_tenant else "")
+        logger.info("%s%s: %s %s", step.ref, " in the tenant" if in_tenant else "", _past_tense(step), step.why)
+        if isinstance(step, Patch) and patched is not None:
+            meta = patched["metadata"]
+            self._wrote(step, None if meta.get("deletionTimestamp") and not meta.get("finalizers") else patched)
+        if isinstance(step, Patch) and step.note:
+            await self._post_event(step.note, cluster)
+        return _Outcome()
+
+    async def close(self) -> None:
+        """Cancel, and accept no more offers."""
+        self._closed = True
+        await self.cancel()
+
+    async def cancel(self) -> None:
+        """Stop at once. The next plan continues from the state of the clusters."""
+        task = self._task
+        if task is not None:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+            self._task = None
+
+
+async def _evict(step: Evict, tenant: Cluster) -> _Outcome:
+    try:
+        result = await evict(tenant, step.ref, uid=step.uid)
+    except ClusterError as error:
+        return _handle_failure(step, error, step.uid)
+    if result.state is EvictionState.GONE:
+        return _Outcome(LATE)
+    if result.state is EvictionState.EVICTED:
+        logger.info("%s in the tenant: evicted. %s", step.ref, step.why)
+        return _Outcome()
+    logger.info("%s: the eviction was rejected and will be retried (%s)", step.ref, result.message)
+    return _Outcome(result.message, step.uid) if result.state is EvictionState.BLOCKED else _Outcome(FAILED)
+
+
+async def others_cordoned(host: str, tenant: Cluster) -> list[str]:
+    """Return the other nodes that are drained or moved. Only cordoned nodes are listed, to keep this cheap."""
+    nodes, _ = await tenant.list(NODE, fields=CORDONED, keep=tenant_node)
+    return [name_of(node) for node in nodes if takes_slot(node) and name_of(node) != host]
+
+
+async def _check_drained(step: Patch, tenant: Cluster | None) -> _Outcome | None:
+    """Return the outcome that blocks the DPU's release, or None if its host is drained."""
+    try:
+        return None if tenant and await is_empty(step.empty_host, tenant) else _Outcome(LATE)
+    except ClusterError as error:
+        return _handle_failure(step, error, step.empty_host)
+
+
+def _handle_failure(step: HostStep, error: ClusterError, subject: str) -> _Outcome:
+    """Log a failed step and return its outcome. `subject` is the tenant's pod or node, or "" for a step in infra."""
+    if not isinstance(error, ApiError):
+        logger.warning("%s: the result is unknown (%s). %s", step.ref, error, step.why)
+        return _Outcome(str(error) if subject else FAILED, subject)
+    if error.not_found or error.conflict:
+        return _Outcome(LATE)  # the object was deleted or changed
+    logger.info("%s: the request was rejected and will be retried (%s)", step.ref, error)
+    return _Outcome(error.message, subject, forbidden=error.status == 403) if subject else _Outcome(FAILED)
+
+
+async def open_gates(steps: Iterable[HostStep], infra: Cluster) -> None:
+    """Send the patches that remove the drain gate pods' finalizers. Failures are logged, not raised."""
+    for step in steps:
+        try:
+            await _send(step, infra)
+        except ClusterError as error:
+            _handle_failure(step, error, "")
+
+
+async def restore_all_hosts(owner: str, tenant: Cluster) -> bool:
+    """Undo all drains of a resource that is being deleted. Return whether every host was restored.
+
+    Args:
+        owner: `<namespace>/<name>` of the OVNKubeConfig.
+        tenant: the tenant's API server.
+
+    """
+    why = "another operator there still maintains them"
+    try:
+        for attempt in range(TRIES):
+            nodes, _ = await tenant.list(NODE, keep=tenant_node)
+            if not planned.restore_all_hosts(owner, nodes, ()):
+                return True
+            for step in planned.restore_all_hosts(owner, nodes, await _maintenances(tenant)):
+                await _give_back(step, tenant)
+            if attempt:
+                await asyncio.sleep(PAUSE)
+    except ClusterError as error:
+        why = str(error)
+    logger.warning("Hosts that were cordoned for their DPUs may stay cordoned: they can't be released now (%s).", why)
+    return False
+
+
+async def _give_back(step: HostStep, tenant: Cluster) -> None:
+    try:
+        await _send(step, tenant)
+    except ApiError as error:
+        if not (error.not_found or error.conflict):
+            raise
+    else:
+        logger.info("%s in the tenant: %s %s", step.ref, _past_tense(step), step.why)
+
+
+async def _maintenances(tenant: Cluster) -> Sequence[Obj]:
+    try:
+        return (await tenant.list(NODE_MAINTENANCE, keep=node_maintenance))[0]
+    except ApiError as error:
+        if error.status in (403, 404):
+            return ()
+        raise
+
+
+async def is_empty(host: str, tenant: Cluster) -> bool:
+    """Return whether a tenant node is cordoned and has no pods left to evict, or does not exist. Reads live data.
+
+    Raises:
+        ClusterError: the request failed.
+
+    """
+    # Use a list, because the account may list and watch nodes but not get them.
+    found, _ = await tenant.list(NODE, name=host, keep=tenant_node)
+    if not found:
+        return True
+    node = found[0]
+    pods, _ = await tenant.list(POD, on_node=host, keep=host_pod)
+    return bool(dig(node, "spec", "unschedulable")) and not pods_to_evict(pods, node)
+
+
+def _subject(step: HostStep) -> str:
+    if isinstance(step, Apply):
+        return str(step.object["spec"]["nodeName"])
+    return step.ref.name
+
+
+def _past_tense(step: HostStep) -> str:
+    return "deleted." if isinstance(step, Delete) else "changed."
+
+
+async def _send(step: HostStep, cluster: Cluster) -> Obj | None:
+    """Send a step other than an eviction. For a Patch, return the updated object."""
+    match step:
+        case Patch():
+            return await cluster.merge_patch(step.ref, step.body)
+        case Apply():
+            await cluster.create(step.ref.kind, step.ref.namespace, step.object)
+        case Delete():
+            await cluster.delete(step.ref, uid=step.uid)
+    return None

@@ -1,0 +1,94 @@
+"""The state machine that decides whether a DPU may go down, and what must happen to its host first.
+
+It is a pure function of the current state, so the operator can be restarted at any point.
+"""
+
+import enum
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class DrainedDpu:
+    """A DPU of the pool."""
+
+    name: str
+    host: str = ""
+    """Its tenant node, or an empty string."""
+    leaving: bool = False
+    """Whether it is being drained, or its agent has a pending change that would disconnect the host."""
+    serves: bool = False
+    """Whether it is schedulable, configured since its boot and ready, or its host no longer needs it."""
+
+
+@dataclass(frozen=True, slots=True)
+class DrainedHost:
+    """A tenant node with a DPU."""
+
+    ready: bool = True
+    """Whether it is Ready and has a network."""
+    cordoned: bool = False
+    held: bool = False
+    """Whether the operator has cordoned it for its DPU, according to its annotation."""
+    left: tuple[str, ...] | None = None
+    """The pods that must still be evicted, or None if the pods have not been listed."""
+
+
+class DrainStage(enum.Enum):
+    """The progress of a DPU and its host through maintenance."""
+
+    SERVING = "nothing is to be done"
+    UNKNOWN = "the DPU waits because the state of its host is unknown"
+    QUEUED = "the DPU waits because other hosts are unavailable"
+    CORDON = "the host is to be cordoned"
+    LIST_PODS = "the host's pods have yet to be read"
+    EVICT = "the host's pods must be evicted"
+    RELEASED = "the DPU may go down"
+    RETURNING = "the host waits for its DPU"
+    UNCORDON = "the host is to be uncordoned"
+
+
+_DRAINING = (DrainStage.CORDON, DrainStage.LIST_PODS, DrainStage.EVICT)
+
+
+def stages(dpus: Sequence[DrainedDpu], hosts: Mapping[str, DrainedHost] | None, *, most: int) -> dict[str, DrainStage]:
+    """Return the stage of each DPU, by name.
+
+    `hosts` is None while the tenant's nodes are unknown. At most `most` hosts may be unavailable at once.
+    """
+    if hosts is None:
+        return {dpu.name: _stage_without_tenant(dpu) for dpu in dpus}
+    needed = {dpu.host for dpu in dpus if dpu.leaving}
+    away = {dpu.host for dpu in dpus if (host := hosts.get(dpu.host)) and (host.cordoned or not host.ready)}
+    found: dict[str, DrainStage] = {}
+    for dpu in sorted(dpus, key=lambda dpu: dpu.name):
+        host = hosts.get(dpu.host)
+        stage = _stage(dpu, host, room=len(away) - (dpu.host in away) < most)
+        if stage is DrainStage.UNCORDON and dpu.host in needed:
+            stage = DrainStage.RETURNING  # two DPUs briefly share a host while the mapping changes
+        found[dpu.name] = stage
+        if stage in _DRAINING:
+            away.add(dpu.host)
+    return found
+
+
+def _stage_without_tenant(dpu: DrainedDpu) -> DrainStage:
+    if not dpu.leaving:
+        return DrainStage.SERVING
+    return DrainStage.UNKNOWN if dpu.host else DrainStage.RELEASED
+
+
+def _stage(dpu: DrainedDpu, host: DrainedHost | None, *, room: bool) -> DrainStage:
+    if host is None:
+        return DrainStage.RELEASED if dpu.leaving else DrainStage.SERVING  # it serves no host
+    if not dpu.leaving:
+        if not host.held:
+            return DrainStage.SERVING
+        # Wait until the host has been observed: another controller may be draining it too.
+        return DrainStage.UNCORDON if dpu.serves and host.left is not None else DrainStage.RETURNING
+    if not (host.held and host.cordoned):
+        # A host that is already down loses nothing, and its DPU may be what needs the repair.
+        return DrainStage.CORDON if room or not host.ready else DrainStage.QUEUED
+    if host.left is None:
+        return DrainStage.LIST_PODS
+    return DrainStage.EVICT if host.left else DrainStage.RELEASED

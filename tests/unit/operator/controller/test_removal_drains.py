@@ -1,0 +1,134 @@
+"""Tests for deleting a resource that drains hosts. If the operator exits midway, the next one resumes the removal."""
+
+import asyncio
+
+import pytest
+
+from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE, POD, REPLICA_SET
+from dpu_operator.model.objects import Ref
+from dpu_operator.observe.watches import drain_permissions
+from dpu_operator.plan.delivery.machineconfig import machine_config_name
+from dpu_operator.plan.maintenance.cases import HELD_FOR
+from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
+from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
+from tests.unit.operator.controller.test_drain_permissions import DRAINS, ReviewClient, drain, draining_config
+from tests.unit.operator.stage import CONFIG, opened
+from tests.unit.operator.worlds import NAMESPACE
+
+MACHINES = Ref(MACHINE_CONFIG, None, machine_config_name("dpu"))
+GATES = Ref(REPLICA_SET, NAMESPACE, GATE)
+HELD = Ref(POD, NAMESPACE, f"{GATE}-0")
+HOST = Ref(NODE, None, "dpu-host-0")
+DPUS = ("dpu-0", "dpu-1", "dpu-2")
+_MCO = "machineconfiguration.openshift.io/"
+
+
+def gate_pod():
+    meta = {"name": HELD.name, "namespace": NAMESPACE, "labels": {"app": GATE}, "finalizers": [FINALIZER]}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": {"nodeName": "dpu-0"}}
+
+
+async def deleted(stage):
+    """Reconcile the resource, give the first DPU its gate pod, and then delete the resource."""
+    await stage.start(draining_config())
+    await stage.until(lambda: GATES in stage.infra.objects)
+    stage.infra.put(gate_pod())
+    stage.edit(stage.infra, CONFIG, lambda obj: obj["metadata"].update(deletionTimestamp="2026-05-20T12:00:00Z"))
+    await stage.until(lambda: stage.session.watches.config["metadata"].get("deletionTimestamp"))
+    await stage.stop()
+
+
+async def removed(stage, while_it_waits=lambda: None):
+    """Call the delete handler repeatedly, as kopf does, until the removal is complete."""
+    async with asyncio.timeout(60):
+        while await stage.remove():
+            while_it_waits()
+            await asyncio.sleep(0.005)
+
+
+def drop_machine_config(stage, *dpus):
+    """Render the pool without our MachineConfig, and mark the given DPUs as rebooted into that configuration."""
+    configuration = {"name": "rendered-dpu-without", "source": []}
+    pool = Ref(MACHINE_CONFIG_POOL, None, "dpu")
+    stage.edit(stage.infra, pool, lambda obj: obj["spec"].update(configuration=configuration))
+    marks = dict.fromkeys((f"{_MCO}currentConfig", f"{_MCO}desiredConfig"), configuration["name"])
+    for dpu in dpus:
+        stage.edit(stage.infra, Ref(NODE, None, dpu), lambda obj: obj["metadata"]["annotations"].update(marks))
+
+
+@pytest.fixture
+def permitted(monkeypatch):
+    """Return a function that makes a stage's tenant grant all drain permissions."""
+
+    def let(stage):
+        monkeypatch.setattr(drain_permissions, "Cluster", lambda _, **__: ReviewClient(stage.tenant))
+
+    return let
+
+
+@pytest.mark.parametrize("restarted", [False, True], ids=["by one operator", "by the next one"])
+async def test_host_stays_drained_until_it_has_its_own_network(monkeypatch, permitted, restarted):
+    async with opened(monkeypatch) as first:
+        permitted(first)
+        await deleted(first)
+        assert await first.remove()
+        await first.until(lambda: MACHINES not in first.infra.objects)
+        assert GATES in first.infra.objects
+        if not restarted:
+            await through(first)
+            return
+        infra, tenant = first.infra, first.tenant
+    async with opened(monkeypatch) as second:
+        permitted(second)
+        second.infra.objects, second.infra._version = dict(infra.objects), infra._version
+        second.tenant.objects, second.tenant._version = dict(tenant.objects), tenant._version
+        await second.start(infra.objects[CONFIG])
+        await second.stop()
+        await through(second)
+
+
+async def through(stage):
+    drop_machine_config(stage)
+    drain(stage)
+    stage.edit(stage.infra, HELD, lambda obj: obj["metadata"].update(deletionTimestamp="2026-05-20T12:00:00Z"))
+    async with asyncio.timeout(60):
+        while HELD in stage.infra.objects:
+            assert await stage.remove()
+            await asyncio.sleep(0.005)
+    host = stage.tenant.objects[HOST]
+    assert (host["spec"]["unschedulable"], HELD_FOR in host["metadata"]["annotations"]) == (True, True)
+    drop_machine_config(stage, *DPUS)
+    await stage.until(lambda: stage.condition(DRAINS) == ("False", "HostWithoutNetwork"))
+    assert await stage.remove()
+    stage.edit(stage.tenant, HOST, lambda obj: obj["metadata"]["labels"].pop(DPU_HOST_LABEL))
+    await removed(stage)
+    host = stage.tenant.objects[HOST]
+    assert ("unschedulable" in host["spec"], HELD_FOR in host["metadata"]["annotations"]) == (False, False)
+    assert GATES not in stage.infra.objects
+
+
+async def test_skip_wait_annotation_opens_all_gates(monkeypatch, permitted):
+    async with opened(monkeypatch) as stage:
+        permitted(stage)
+        await deleted(stage)
+        drain(stage)
+        assert await stage.remove()
+        await stage.until(lambda: HELD_FOR in stage.tenant.objects[HOST]["metadata"]["annotations"])
+        assert FINALIZER in stage.infra.objects[HELD]["metadata"]["finalizers"]
+        stage.edit(stage.infra, CONFIG, lambda obj: obj["metadata"].update(annotations={SKIP_WAIT_ANNOTATION: "true"}))
+        await removed(stage)
+        assert not stage.infra.objects[HELD]["metadata"].get("finalizers")
+        assert GATES not in stage.infra.objects
+
+
+async def test_shutdown_during_removal_leaks_no_task(monkeypatch, permitted):
+    async with opened(monkeypatch) as stage:
+        before = asyncio.all_tasks()
+        permitted(stage)
+        await deleted(stage)
+        assert await stage.remove()
+        await stage.until(lambda: MACHINES not in stage.infra.objects)
+        await stage.close()
+        await asyncio.sleep(0)
+        assert asyncio.all_tasks() - before == set()
