@@ -1,6 +1,7 @@
 """The operator finds images wherever the nodes do, using the same CAs, credentials and registry settings."""
 
 import base64
+import contextlib
 import json
 import ssl
 from collections.abc import Awaitable, Callable
@@ -57,6 +58,50 @@ async def test_insecure_registry_needs_no_valid_certificate(transport, rogue, ce
             transport, rogue, host, build_sources(registries={"insecureRegistries": ["other.example"]})
         )
         assert await found(transport, rogue, host, build_sources(registries={"insecureRegistries": [host]}))
+
+
+PLAIN = "registry.example"
+INSECURE = {"insecureRegistries": [PLAIN]}
+
+
+@contextlib.asynccontextmanager
+async def plain_registry(handler):
+    """Yield a transport for which PLAIN has a server on port 80, and none on 443. Proxies stand in for the ports."""
+    async with serving(handler) as place:
+        proxies = read_proxies({"HTTP_PROXY": place, "HTTPS_PROXY": "127.0.0.1:1"})
+        async with RegistryTransport(proxies, connect_timeout=60, silence=60) as transport:
+            yield transport
+
+
+async def test_plain_registry_needs_no_port_in_its_name(rogue):
+    async with plain_registry(rogue.handle) as transport:
+        assert not await found(transport, rogue, PLAIN, build_sources())
+        assert rogue.requests == []
+        assert await found(transport, rogue, PLAIN, build_sources(registries=INSECURE))
+
+
+async def test_registry_that_moved_to_tls_is_found_again(transport, rogue, certified):
+    async with serving(rogue.handle) as host:
+        assert await found(transport, rogue, host, build_sources(registries={"insecureRegistries": [host]}))
+    async with serving(rogue.handle, int(host.rpartition(":")[2]), certified):
+        assert await found(transport, rogue, host, build_sources(trusted=[SITE.cert]))
+
+
+@pytest.mark.parametrize(("target", "followed"), [(PLAIN, True), ("other.example", False)])
+async def test_plain_registry_may_redirect_only_to_itself(rogue, target, followed):
+    async def redirect(request):
+        if request.query:
+            return await rogue.handle(request)
+        return web.Response(status=307, headers={"Location": f"http://{target}{request.path}?moved"})
+
+    async with plain_registry(redirect) as transport:
+        assert await found(transport, rogue, PLAIN, build_sources(registries=INSECURE)) is followed
+
+
+async def test_plain_registry_may_have_a_token_service(rogue):
+    async with plain_registry(gated(rogue, 401, lambda *_: True)) as transport:
+        sources = build_sources(pull_secret({PLAIN: ("me", "word")}), registries=INSECURE)
+        assert await found(transport, rogue, PLAIN, sources)
 
 
 @pytest.mark.parametrize("setting", ["blockedRegistries", "allowedRegistries"])

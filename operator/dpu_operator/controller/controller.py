@@ -62,6 +62,7 @@ class Controller:
             on_nodes=self._nodes_changed,
             on_pool=self._pool_changed,
             on_namespace=self._namespace_changed,
+            on_mirrors=self._mirrors_changed,
             delivery=delivery,
         )
         self.registries = Resolver(lambda: registry_sources(self.cluster, delivery), self._wake)
@@ -105,6 +106,11 @@ class Controller:
         for uid, config in self.configs.items():
             if config["metadata"]["namespace"] == name:
                 self._wake(uid)
+
+    def _mirrors_changed(self) -> None:
+        """A failed lookup may have lacked this mirror, and its next attempt could be 15 minutes away."""
+        self.registries.retry()
+        self.wake_all()
 
     def _resource_changed(self, config: Obj) -> None:
         """Wake the resources that share its pool or namespace, and a sole resource, which reports DPUs in no pool."""

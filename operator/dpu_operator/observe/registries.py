@@ -23,8 +23,8 @@ async def registry_sources(
 ) -> RegistrySettings:
     """Read infra's pull secret, mirror sets and certificate authorities.
 
-    They are not watched, because they only matter during an image lookup. Anything unreadable is skipped, and mentioned
-    if the lookup fails. A cluster without the machine-config-operator has none of these settings.
+    They are read for each attempt of an image lookup. Anything unreadable is skipped, and mentioned if the lookup
+    fails. A cluster without the machine-config-operator has none of these settings.
 
     Args:
         cluster: the infra API server.

@@ -15,7 +15,7 @@ from dpu_operator.registry import challenge, manifests, release
 from dpu_operator.registry.access.sources import RegistrySettings
 from dpu_operator.registry.errors import RegistryError, RegistryUnavailableError
 from dpu_operator.registry.manifests import Blob, Manifest
-from dpu_operator.registry.transport import RegistryTransport, check_host
+from dpu_operator.registry.transport import RegistryTransport, check_host, server_of
 
 MANIFEST_LIMIT = 4 * 1024 * 1024
 """Maximum size of a manifest in bytes. The specification requires registries to accept at least this size."""
@@ -41,6 +41,8 @@ class RegistryClient:
         self._transport = transport
         self._sources = sources
         self._headers: dict[tuple[str, str], str] = {}
+        self._plain: set[tuple[str, str]] = set()
+        """The repositories that responded without TLS. Each lookup has a new client, and so tries TLS again."""
 
     async def digest(self, reference: Reference) -> str:
         """Return the current digest of a tag without downloading the manifest, or '' if the registry reports none.
@@ -117,6 +119,7 @@ class RegistryClient:
     ) -> AsyncIterator[aiohttp.ClientResponse]:
         """Yield an HTTP 200 response, after authenticating if required. Requests to one registry are serialized."""
         url = _url(reference, path)
+        plain = url.with_scheme("http")
         authority, insecure = self._authority(reference.host), self._sources.mirrors.is_insecure(reference)
         key = (reference.host, reference.repository)
         async with self._transport.lock(reference.host):
@@ -124,7 +127,10 @@ class RegistryClient:
                 headers = {"Accept": accept}
                 if key in self._headers:
                     headers["Authorization"] = self._headers[key]
-                async with self._transport.request(method, url, headers, authority, insecure=insecure) as response:
+                target = plain if key in self._plain else url
+                async with self._transport.request(method, target, headers, authority, insecure=insecure) as response:
+                    if response.url.origin() == plain.origin():
+                        self._plain.add(key)
                     if response.status == 200:
                         yield response
                         return
@@ -162,7 +168,9 @@ class RegistryClient:
             if login is None:
                 raise self._denied(reference)
             return login.basic
-        realm = _realm(chosen.parameters.get("realm", ""), reference)
+        insecure = self._sources.mirrors.is_insecure(reference)
+        realm = _realm(chosen.parameters.get("realm", ""), reference, insecure=insecure)
+        same = realm.host == URL(f"//{reference.host}").host
         query = {
             "scope": chosen.parameters.get("scope") or f"repository:{reference.repository}:pull",
             **({"service": service} if (service := chosen.parameters.get("service")) else {}),
@@ -179,9 +187,13 @@ class RegistryClient:
         else:
             realm = realm.update_query(query)
             headers |= {"Authorization": login.basic} if login else {}
-        same = realm.host == URL(f"//{reference.host}").host
         async with self._transport.request(
-            method, realm, headers, authority if same else self._authority(_host_and_port(realm)), form=form
+            method,
+            realm,
+            headers,
+            authority if same else self._authority(server_of(realm)),
+            insecure=insecure and same,
+            form=form,
         ) as response:
             if response.status in (401, 403):
                 raise self._denied(reference)
@@ -230,18 +242,18 @@ def _manifest_path(reference: Reference) -> str:
     return f"manifests/{reference.digest or reference.tag or 'latest'}"
 
 
-def _host_and_port(url: URL) -> str:
-    return (url.host or "") if url.is_default_port() else f"{url.host}:{url.port}"
+def _realm(text: str, reference: Reference, *, insecure: bool) -> URL:
+    """Validate the URL of the token service.
 
-
-def _realm(text: str, reference: Reference) -> URL:
-    """Validate the URL of the token service. It receives credentials, so it needs TLS unless both are on loopback."""
+    It receives credentials, so it needs TLS, unless both are on loopback or it is on an insecure registry's own host.
+    """
     try:
         realm = URL(text)
     except ValueError:
         realm = URL()
     host = URL(f"//{reference.host}").host or ""
-    plain = realm.scheme == "http" and is_loopback(realm.host or "") and is_loopback(host)
+    local = is_loopback(realm.host or "") and is_loopback(host)
+    plain = realm.scheme == "http" and (local or (insecure and realm.host == host))
     if not realm.host or realm.user or not (realm.scheme == "https" or plain):
         raise RegistryError("the URL of the token service is invalid or does not use TLS")
     check_host(realm.host)

@@ -142,9 +142,11 @@ class Resolver:
     async def _retry_until_resolved(self, entry: _Entry) -> None:
         try:
             attempts = 0
-            while not await self._attempt(entry):
+            while True:
+                retry_now = self._retry_now  # taken first, so that a change during the attempt counts
+                if await self._attempt(entry):
+                    break
                 first, longest = self._delays
-                retry_now = self._retry_now
                 delay = max(backoff(attempts, first=first, longest=longest), entry.lookup.retry_after)
                 try:
                     async with asyncio.timeout(delay):

@@ -53,7 +53,6 @@ class RegistryTransport:
         self._silence = silence
         self._session: aiohttp.ClientSession | None = None
         self._contexts: dict[str, ssl.SSLContext] = {}
-        self._plain: set[str] = set()
         self._locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     def lock(self, host: str) -> asyncio.Lock:
@@ -96,9 +95,9 @@ class RegistryTransport:
             RegistryError: the request failed.
 
         """
-        first = (url.host, url.port)
+        first = server_of(url)
         for _ in range(HOPS + 1):
-            own = (url.host, url.port) == first
+            own = server_of(url) == first
             sent = {k: v for k, v in headers.items() if own or k.lower() != "authorization"}
             if form is not None and not own:
                 raise RegistryError("refusing to follow a redirect that would send credentials to another server")
@@ -109,7 +108,7 @@ class RegistryTransport:
                 if response.status not in _REDIRECTS:
                     yield response
                     return
-                url = _redirect_target(response.url, response.headers.get("Location", ""))
+                url = _redirect_target(response.url, response.headers.get("Location", ""), insecure=insecure and own)
             finally:
                 response.close()
         raise RegistryError(f"more than {HOPS} redirects")
@@ -124,17 +123,18 @@ class RegistryTransport:
         insecure: bool,
         form: Mapping[str, str] | None,
     ) -> aiohttp.ClientResponse:
-        """Send one request. For a loopback or insecure registry, fall back to plain HTTP if TLS fails."""
-        place = f"{url.host}:{url.port}"
-        if place in self._plain:
-            url = url.with_scheme("http")
+        """Send one request, and fall back to plain HTTP where that is allowed.
+
+        For an insecure registry, any error is a reason to, as on nodes (`detectPropertiesHelper` in containers/image,
+        docker/docker_client.go): a name without a port may have no server on 443. On loopback, only a TLS error is.
+        """
         failure: BaseException | None = None
-        for scheme in (url.scheme, "http"):
+        for scheme in dict.fromkeys((url.scheme, "http")):
             if scheme == "http" and not insecure and not is_loopback(url.host or ""):
                 break
             target = url.with_scheme(scheme)
             try:
-                response = await self._open().request(
+                return await self._open().request(
                     method, target,
                     headers={"Accept-Encoding": "identity", **headers},
                     allow_redirects=False,
@@ -142,15 +142,10 @@ class RegistryTransport:
                     ssl=self._context(authority, insecure=insecure),
                     proxy=self._proxies.proxy_for(target.scheme, target.host or "", target.port) or None,
                 )  # fmt: skip
-            except aiohttp.ClientConnectorSSLError as error:
-                failure = error
-                continue
             except HTTP_ERRORS as error:
                 failure = error
-                break
-            if target.scheme == "http":
-                self._plain.add(place)
-            return response
+                if not insecure and not isinstance(error, aiohttp.ClientConnectorSSLError):
+                    break
         raise self._failed(failure)
 
     def _failed(self, error: BaseException | None) -> RegistryError:
@@ -242,7 +237,12 @@ def _unverified() -> ssl.SSLContext:
     return context
 
 
-def _redirect_target(url: URL, location: str) -> URL:
+def server_of(url: URL) -> str:
+    """Return the host, with its port unless that is the scheme's default, as in an image reference."""
+    return (url.host or "") if url.is_default_port() else f"{url.host}:{url.port}"
+
+
+def _redirect_target(url: URL, location: str, *, insecure: bool) -> URL:
     # Keep the encoding of a signed URL: turning `%2F` into `/` would invalidate the signature.
     written = location.isascii() and location.isprintable() and " " not in location
     try:
@@ -251,8 +251,8 @@ def _redirect_target(url: URL, location: str) -> URL:
         following = URL()
     if not location or not following.host or following.scheme not in ("https", "http"):
         raise RegistryError("redirect to an invalid address")
-    # Only a server on loopback may redirect to plain HTTP, and only to loopback.
-    if following.scheme == "http" and not (is_loopback(following.host) and is_loopback(url.host or "")):
+    local = is_loopback(following.host) and is_loopback(url.host or "")
+    if following.scheme == "http" and not local and not (insecure and server_of(following) == server_of(url)):
         raise RegistryError("redirect to an address without TLS")
     check_host(following.host)
     return following

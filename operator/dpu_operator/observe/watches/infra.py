@@ -34,10 +34,11 @@ class InfraWatches:
 
     Args:
         cluster: the API server.
-        on_change: called when anything other than a Node, a pool or a namespace changes.
         on_nodes: called with a changed Node's old and new labels, or with nothing if several Nodes may have changed.
         on_pool: called with the name of a changed MachineConfigPool.
         on_namespace: called with the name of a changed namespace.
+        on_mirrors: called when a mirror set changes.
+        on_change: called when anything else changes.
         delivery: the kind that installs the agent. Pools are watched only if it is MachineConfig.
 
     """
@@ -50,6 +51,7 @@ class InfraWatches:
         on_nodes: Callable[[Sequence[Obj]], None],
         on_pool: Callable[[str], None],
         on_namespace: Callable[[str], None],
+        on_mirrors: Callable[[], None],
         delivery: Kind = MACHINE_CONFIG,
     ) -> None:
         self.link = LinkGate(server=cluster.access.host, lists_at_once=LISTS_AT_ONCE)
@@ -76,7 +78,7 @@ class InfraWatches:
             self.pools = MachineConfigPools(self.watches, on_change=on_change, on_pool=on_pool)
             self.watches.add(Ref(API_SERVER, None, "cluster"), on_change=lambda _: None)
             for kind in MIRROR_KINDS:
-                self.watches.add(Ref(kind, None, ""), optional=True, on_change=lambda _: on_change())
+                self.watches.add(Ref(kind, None, ""), optional=True, on_change=lambda _: on_mirrors())
 
     def _node_changed(self, node: Obj | None) -> None:
         if node is None:

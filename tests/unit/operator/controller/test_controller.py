@@ -9,8 +9,10 @@ import pytest
 
 from dpu_operator.controller.wakeups import Gaps, Wakeups
 from dpu_operator.kube import listwatch
+from dpu_operator.model.image_references import Lookup, LookupNeeded
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
+from dpu_operator.registry import resolver
 from tests.unit.operator.controller.test_planner import change
 from tests.unit.operator.controller.test_reconcile import TENANT_CONFIG, values
 from tests.unit.operator.stage import opened
@@ -148,3 +150,22 @@ async def test_tenant_watches_stop_if_closing_them_is_cancelled(monkeypatch):
         await asyncio.sleep(0)  # close() has started but has not stopped any watch yet
         closing.cancel()
         await stage.until(lambda: not nodes.settled)
+
+
+async def test_new_mirror_retries_a_failed_lookup(monkeypatch):
+    mirrors = []
+
+    async def look_up(_reference, *, sources, **_):
+        mirrors.append(list(sources.mirrors.sources))
+        return Lookup(digest="sha256:" + "0" * 64) if mirrors[-1] else Lookup(problem="Unreachable.", retry_after=900)
+
+    monkeypatch.setattr(resolver, "look_up", look_up)
+    async with opened(monkeypatch) as stage:
+        await stage.until(lambda: stage.controller.infra.settled)
+        stage.controller.registries.need("tenant", [LookupNeeded("quay.io/a/b:v1")])
+        await stage.until(lambda: mirrors)
+        spec = {"imageTagMirrors": [{"source": "quay.io/a", "mirrors": ["mirror.example/a"]}]}
+        kind = {"apiVersion": "config.openshift.io/v1", "kind": "ImageTagMirrorSet"}
+        stage.infra.put({**kind, "metadata": {"name": "site"}, "spec": spec})
+        await stage.until(lambda: stage.controller.registries.results()["quay.io/a/b:v1"].digest)
+        assert mirrors[-1] == ["quay.io/a"]
