@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
 from dpu_agent.paths import below, regular_file
-from dpu_agent.report.certificate import common_name
 from dpu_agent.report.https import HEADER_TEXT, Server, parse_server
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import Mapping, current_context, read_document, text_of
@@ -179,6 +178,24 @@ def _tls(authority: str, certificate: str, key: str) -> ssl.SSLContext:
                 "Wait a moment if the kubelet is rotating them; otherwise see journalctl -u kubelet.",
             ) from None
     return context
+
+
+def common_name(pem: str) -> str:
+    """Return the subject's common name in the first PEM certificate. If there are several, use the last, as Go does.
+
+    Raises:
+        ValueError: there is no valid certificate, or its subject has no common name.
+
+    """
+    from cryptography import x509  # noqa: PLC0415 - the service's first steps must not wait for this import
+
+    try:
+        names = x509.load_pem_x509_certificate(pem.encode()).subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+    except (x509.InvalidVersion, TypeError, KeyError) as error:
+        raise ValueError(error) from None
+    if not names:
+        raise ValueError("no common name")
+    return str(names[-1].value)
 
 
 def _node(certificate: str, user_name: str) -> str:
