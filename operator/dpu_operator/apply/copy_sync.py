@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from dpu_operator import plan as planning
 from dpu_operator.apply.executor import FailedStep, apply
 from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.throttle import Throttle
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import text_at
@@ -72,10 +73,7 @@ class Copier:
     async def cancel(self) -> None:
         """Abandon the writes that are waiting or in progress."""
         self._waiting.clear()
-        tasks = list(self._tasks.values())
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*self._tasks.values())
         self._tasks.clear()  # a task that had not started has not removed itself
 
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from dpu_operator.apply.eviction import EvictionState, evict
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.model.fields import dig, name_of
 from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.objects import CORDONED
@@ -170,11 +171,8 @@ class DrainWorker:
 
     async def cancel(self) -> None:
         """Stop at once. The next plan continues from the state of the clusters."""
-        task = self._task
-        if task is not None:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
-            self._task = None
+        await cancel_and_wait(self._task)
+        self._task = None
 
 
 async def _evict(step: Evict, tenant: Cluster) -> _Outcome:

@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.kubeconfig.certificates import checked_token, token_claims
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.fields import text_at
@@ -141,10 +142,8 @@ class TokenRenewer:
         )
 
     async def cancel(self) -> None:
-        if (task := self._task) is not None:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
-            self._task = None
+        await cancel_and_wait(self._task)
+        self._task = None
 
 
 async def _is_permitted(renewal: Renewal, tenant: Cluster) -> bool:

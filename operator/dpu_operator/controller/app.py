@@ -18,6 +18,7 @@ from dpu_operator.controller.watchdog import KopfWatchdog
 from dpu_operator.kube.budget import MEMORY
 from dpu_operator.kube.callers import Callers
 from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.leader import Leader
 from dpu_operator.kube.transport import session_as
@@ -97,9 +98,7 @@ async def startup(memo: Memo, settings: kopf.OperatorSettings, **_: Any) -> None
 
 @kopf.on.cleanup(registry=registry)
 async def cleanup(memo: Memo, **_: Any) -> None:
-    for task in memo.beside:
-        task.cancel()
-    await asyncio.gather(*memo.beside, return_exceptions=True)
+    await cancel_and_wait(*memo.beside)
     await memo.controller.close()
 
 

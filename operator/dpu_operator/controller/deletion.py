@@ -12,6 +12,7 @@ from dpu_operator import plan as planning
 from dpu_operator.apply.drain_worker import open_gates, restore_all_hosts
 from dpu_operator.controller.reconcile import ReconcileContext, Reconciler
 from dpu_operator.kube.client import ClusterError
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.planned import TenantPlan
 from dpu_operator.report import logs
@@ -80,6 +81,4 @@ class Deletion:
         return plan
 
     async def close(self) -> None:
-        if self._drain_loop is not None:
-            self._drain_loop.cancel()
-            await asyncio.gather(self._drain_loop, return_exceptions=True)
+        await cancel_and_wait(self._drain_loop)

@@ -9,6 +9,7 @@ from dpu_operator.hosts.plan.names import UNVERIFIED
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.transition import ERROR, REJECTED, HostFailure, Transition, patch_node
 from dpu_operator.hosts.verify.diagnosis import Line, Outcome
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.user_errors import ClusterUnreachableError, user_errors
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.nodes.host_label import FAILED_CHECKS
@@ -61,9 +62,7 @@ class Verifications:
 
     async def cancel(self) -> None:
         """Stop the verifications, and wait until they have deleted their namespaces."""
-        for task in self._tasks.values():
-            task.cancel()
-        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await cancel_and_wait(*self._tasks.values())
 
 
 async def _fail(clusters: Observer, transition: Transition, checks: str, failure: HostFailure) -> None:

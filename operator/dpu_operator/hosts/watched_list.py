@@ -6,6 +6,7 @@ from contextlib import aclosing, suppress
 
 from dpu_operator.kube.budget import Share, estimate_memory
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.listwatch import SILENCE, WATCH_SECONDS
 from dpu_operator.kube.responses import Stream
 from dpu_operator.model.clusters import Visibility
@@ -55,9 +56,7 @@ class WatchedList:
     async def aclose(self) -> None:
         if self._share:
             self._share.close()
-        if self._watch is not None:
-            self._watch.cancel()
-            await asyncio.wait([self._watch])
+        await cancel_and_wait(self._watch)
         if self._stream is not None:
             await self._stream.aclose()  # a task that is cancelled before it starts does not close it
 

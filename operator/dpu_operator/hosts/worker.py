@@ -26,6 +26,7 @@ from dpu_operator.hosts.session import OperatorMover, OperatorsInfra
 from dpu_operator.hosts.transition import TIMED_OUT, Status, Transition
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, HostsReport, Truth
@@ -133,10 +134,7 @@ class HostsWorker:
         await self.cancel()
 
     async def cancel(self) -> None:
-        tasks = [lane.task for lane in self._lanes.values() if lane.task]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*(lane.task for lane in self._lanes.values()))
         self._inputs, self._lanes = None, {direction: _Lane() for direction in Direction}
 
     def _restart_on_change(self, inputs: tuple[HostsSettings, str]) -> None:

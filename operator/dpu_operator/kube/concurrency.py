@@ -1,4 +1,4 @@
-"""Concurrency and rate limits for API requests."""
+"""Concurrency and rate limits for API requests, and the end of background tasks."""
 
 import asyncio
 import heapq
@@ -6,7 +6,7 @@ import itertools
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
-from typing import TypeVar
+from typing import Any, TypeVar
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -26,6 +26,14 @@ async def map_concurrently(
             return await request(item)
 
     return await asyncio.gather(*map(limited, items))
+
+
+async def cancel_and_wait(*tasks: "asyncio.Future[Any] | None") -> None:
+    """Cancel the tasks, and wait until each has finished its cleanup. None and the tasks' errors are ignored."""
+    running = [task for task in tasks if task is not None]
+    for task in running:
+        task.cancel()
+    await asyncio.gather(*running, return_exceptions=True)
 
 
 class PrioritySemaphore:

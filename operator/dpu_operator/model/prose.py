@@ -11,7 +11,7 @@ def counted(number: int, noun: str) -> str:
 
 def listed(names: Sequence[str], limit: int = 3) -> str:
     """Return `a, b and c`, or `a, b, c and 4 more` if there are more names than the limit."""
-    *first, last = [*names[:limit], f"{len(names) - limit} more"] if len(names) > limit else names
+    *first, last = [*names[:limit], f"{len(names) - limit} more"] if len(names) > limit else names or [""]
     return f"{', '.join(first)} and {last}" if first else last
 
 

@@ -7,6 +7,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.link import backoff
 from dpu_operator.kube.proxies import read_proxies
 from dpu_operator.model import image_references
@@ -128,10 +129,7 @@ class Resolver:
     async def close(self) -> None:
         """Cancel all lookups and close all connections."""
         self._closed = True
-        tasks = [entry.task for entry in self._entries.values() if entry.task is not None]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*(entry.task for entry in self._entries.values()))
         await self._transport.close()
 
     def _is_expired(self, entry: _Entry) -> bool:

@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.model.kinds import EVENT
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import NodeNote
@@ -117,7 +118,5 @@ class NodeNotes:
         """Abandon the Events that are waiting. They are posted if they are offered again."""
         self._waiting.clear()
         self._true, self._times = frozenset(), {}
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
-            self._task = None  # a task that is cancelled before it starts does not run its `finally`
+        await cancel_and_wait(self._task)
+        self._task = None  # a task that is cancelled before it starts does not run its `finally`

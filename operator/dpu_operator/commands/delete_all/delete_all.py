@@ -14,6 +14,7 @@ from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.fields import full_name
 from dpu_operator.model.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.observe import snapshot
 from dpu_shared import console
@@ -36,9 +37,8 @@ def main(options: DeleteOptions) -> int:
 
 
 def _describe_deletion(access: Access, found: Sequence[Obj]) -> str:
-    names = ", ".join(map(full_name, found[:_NAMED]))
-    more = f", and {len(found) - _NAMED} more" if len(found) > _NAMED else ""
-    return f"In the infra cluster {access.host} this deletes {names}{more}. Each of their DPUs reboots."
+    names = listed([full_name(config) for config in found], _NAMED)
+    return f"In the infra cluster {access.host} this deletes {names}. Each of their DPUs reboots."
 
 
 async def _list_once(access: Access) -> list[Obj]:

@@ -1,4 +1,7 @@
-"""A fast YAML writer. PyYAML is ten times slower: it needs twenty seconds for the pods and nodes of 1,000 DPUs."""
+"""Writes the YAML that commands print or save.
+
+PyYAML is ten times slower: it needs twenty seconds for the pods and nodes of 1,000 DPUs.
+"""
 
 import json
 import re
@@ -29,7 +32,7 @@ def _add(lines: list[str], value: Any, indent: str) -> None:
     if isinstance(value, dict) and value:
         for key, each in value.items():
             _add_entry(lines, f"{indent}{_scalar(key)}:", each, indent)
-    elif isinstance(value, list) and value:
+    elif isinstance(value, list | tuple) and value:
         for each in value:
             first = len(lines)
             _add(lines, each, f"{indent}  ")
@@ -42,7 +45,7 @@ def _add_entry(lines: list[str], head: str, value: Any, indent: str) -> None:
     if isinstance(value, dict) and value:
         lines.append(head)
         _add(lines, value, f"{indent}  ")
-    elif isinstance(value, list) and value:
+    elif isinstance(value, list | tuple) and value:
         lines.append(head)
         _add(lines, value, indent)
     elif isinstance(value, str) and "\n" in value and _BLOCK.fullmatch(value) and not value.endswith("\n\n"):

@@ -14,10 +14,9 @@ from dpu_operator.commands.hosts.options import MoveOptions
 from dpu_operator.commands.hosts.output import HostsOutput
 from dpu_operator.hosts import observer
 from dpu_operator.hosts.observer import Observer
-from dpu_operator.hosts.plan.workloads import list_names
 from dpu_operator.hosts.rollout import Rollout
 from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, HostFailure, Status, Transition, check_all
-from dpu_operator.model.prose import natural
+from dpu_operator.model.prose import listed, natural
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
@@ -125,7 +124,7 @@ def _report_failure(connect: _Connect, rollout: Rollout, output: HostsOutput, fa
     cause = list(failure.lines)
     if output.several:
         cause = [] if failure is rollout.first_failure else cause
-        cause += [f"Failed: {list_names([each.name for each in failed])}."] if failed else []
+        cause += [f"Failed: {listed([each.name for each in failed], 10)}."] if failed else []
         cause.append(f"{progress.totals(rollout)}.")
         unfinished = [each for each in unfinished if each.is_under_way]
     output.stopped(cause, unfinished, fresh=fresh)

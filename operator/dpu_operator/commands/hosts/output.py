@@ -7,10 +7,9 @@ from collections.abc import Sequence
 from dpu_operator.commands.hosts.options import MoveOptions
 from dpu_operator.hosts.plan.checks.result import Result
 from dpu_operator.hosts.plan.standing import describe
-from dpu_operator.hosts.plan.workloads import list_names
 from dpu_operator.hosts.transition import Transition
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.prose import counted
+from dpu_operator.model.prose import counted, listed
 from dpu_operator.model.shell import quoted
 from dpu_shared import console
 
@@ -67,7 +66,7 @@ class HostsOutput:
             aim = "the network of their DPUs" if self._hands_over else "their own network back"
             pace = f"one first, then up to {max_unavailable} at a time" if max_unavailable > 1 else "one at a time"
             what = (
-                f"{len(names)} hosts get {aim}, {pace}: {list_names(names)}. Their pods are evicted, emptyDir volumes "
+                f"{len(names)} hosts get {aim}, {pace}: {listed(names, 10)}. Their pods are evicted, emptyDir volumes "
                 "are lost, and each reboots."
             )
         self.show(f"In the tenant {tenant}, {what} You can interrupt this command and run it again.")

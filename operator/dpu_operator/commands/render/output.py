@@ -6,8 +6,7 @@ import json
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-import yaml
-
+from dpu_operator.commands.files import yaml_text
 from dpu_operator.model.fields import map_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, TenantPlan
@@ -40,7 +39,7 @@ def as_yaml(plan: TenantPlan, known: Sequence[Condition], *, private_keys: bool)
     for line in _summary(plan, known):
         yield f"# {' '.join(line.split())}\n"
     for obj in plan.desired:
-        yield f"---\n{_yaml(obj if private_keys else without_keys(obj))}"
+        yield yaml_text.as_yaml(obj if private_keys else without_keys(obj))
 
 
 def without_keys(obj: Obj) -> Obj:
@@ -68,19 +67,3 @@ def _summary(plan: TenantPlan, known: Sequence[Condition]) -> Iterator[str]:
     yield f"Objects: {', '.join(named) or 'none'}"
     for condition in known:
         yield f"{condition.type}={condition.status} {condition.reason}: {condition.message}"
-
-
-class _Dumper(yaml.SafeDumper):
-    """Writes multi-line strings as blocks, so scripts and configuration files stay readable."""
-
-
-def _text(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
-    return dumper.represent_scalar("tag:yaml.org,2002:str", value, style="|" if "\n" in value else None)
-
-
-_Dumper.add_representer(str, _text)
-
-
-def _yaml(obj: Obj) -> str:
-    text: str = yaml.dump(obj, Dumper=_Dumper, sort_keys=False, width=120)
-    return text

@@ -6,9 +6,8 @@ import gc
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-import yaml
-
 from dpu_operator.commands.common.access import infra_access
+from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.status import fleet
 from dpu_operator.commands.status.options import StatusOptions
 from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, in_words, is_transition, observe
@@ -101,7 +100,7 @@ def _dump(data: dict[str, Any], output: str) -> None:
     if output == "json":
         console.show_json(data)
     else:
-        console.show_document(yaml.safe_dump(data, sort_keys=False, explicit_start=True))
+        console.show_document(as_yaml(data))
 
 
 def _cells(tenant: TenantStatus, record: Health) -> tuple[str, ...]:

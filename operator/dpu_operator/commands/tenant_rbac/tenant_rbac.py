@@ -5,10 +5,9 @@ import re
 from collections.abc import Collection
 from pathlib import Path
 
-import yaml
-
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.files.resource_file import load_config
+from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.options import RbacOptions
 from dpu_operator.commands.tenant_rbac.plan import NodeRole, Purpose
@@ -64,7 +63,7 @@ def main(options: RbacOptions) -> int:
     if options.output == "json":
         console.show_json({"apiVersion": "v1", "kind": "List", "items": objects})
     else:
-        console.show_document(yaml.safe_dump_all(objects, sort_keys=False, explicit_start=True))
+        console.show_document("".join(map(as_yaml, objects)))
     if purpose.node_role is None and (unconfirmed := sorted(claimed - nodes)):
         console.warn(
             f"DPUs are also mapped to {listed(unconfirmed, len(unconfirmed))}, but a DPU can make that claim itself. "

@@ -14,8 +14,8 @@ from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.nodes.host_label import ordinary_workers
-from dpu_operator.plan.nodes.mac_addresses import first_names
 from dpu_operator.plan.tenant.topology import detect
 
 
@@ -103,7 +103,7 @@ def _remarks(side: HostSide) -> Iterator[str]:
             "hosts, keep the number of virtual functions equal to that in the cards' firmware."
         )
     if side.labelled_namespaces and not virtual_functions.has_policies(detect(side.tenant).minor):
-        namespaces = first_names(list(side.labelled_namespaces))
+        namespaces = listed(list(side.labelled_namespaces))
         yield (
             f"The label {virtual_functions.NAMESPACE_LABEL} of {namespaces} has no effect "
             "before release 4.23. Use `dpu-operator hosts workload` until then, and run "
@@ -127,7 +127,7 @@ def _forwarding_note(side: HostSide, hosts: tuple[Host, ...], ports: dict[str, P
     cause = (
         "The tenant uses local gateway mode"
         if gateway.get("routingViaHost")
-        else f"The address of {first_names(elsewhere)} is not on the DPU's port"
+        else f"The address of {listed(elsewhere)} is not on the DPU's port"
     )
     return (
         f"{cause}, so a host's NodePorts work only if it forwards packets. --ip-forwarding enables that for every "

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Sequence
 from dpu_operator.hosts.plan import layering, machine_config
 from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Wait
-from dpu_operator.hosts.plan.workloads import list_names
 from dpu_operator.model.fields import dig, labels_of, name_of, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.hosts import failed_verification
 from dpu_operator.plan.maintenance.cases import takes_slot
@@ -64,7 +64,7 @@ def wait_for_update(host: HostState, name: str) -> Iterator[Wait]:
     stalled = room + len(updating) <= 0 or dig(pool, "spec", "paused") or layering.find(host.side, pool).awaits_build
     queued = [] if stalled else [node for node in available if machine_config.is_behind(node, pool, host.side)]
     if queued or (updating and room <= 0) or host.node in updating:
-        names = list_names(sorted(map(name_of, updating + queued)))
+        names = listed(sorted(map(name_of, updating + queued)), 10)
         advice = "If one does not come back, repair it or raise maxUnavailable."
         yield Wait(f"MachineConfigPool {name} to finish its update", f"Not updated yet: {names}. {advice}")
 
@@ -74,7 +74,7 @@ def wait_for_room(host: HostState, name: str, counted: Sequence[Obj]) -> Iterato
     limit, _ = rollout.max_unavailable(host.pool(name), len(machine_config.members(host, name)) + 1)
     causes = [f"{name_of(node)} is {why}" for node in counted if (why := unavailability(node))]
     if len(causes) >= limit:
-        yield Wait(f"room in MachineConfigPool {name}", f"Its maxUnavailable is {limit}, and {list_names(causes)}.")
+        yield Wait(f"room in MachineConfigPool {name}", f"Its maxUnavailable is {limit}, and {listed(causes, 10)}.")
 
 
 def competitors(host: HostState, name: str) -> list[Obj]:

@@ -12,8 +12,8 @@ from dpu_operator.hosts.plan.cards import Port
 from dpu_operator.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF
 from dpu_operator.hosts.plan.state import hosts_using_dpus
 from dpu_operator.hosts.plan.tenant_objects import COUNT_KEY, management_functions
-from dpu_operator.hosts.plan.workloads import list_names
 from dpu_operator.model.fields import labels_of, name_of
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.features.table import PRIMARY_NETWORKS_SINCE
 from dpu_operator.plan.tenant.topology import detect
 
@@ -44,12 +44,12 @@ def obstacles(side: HostSide, functions: int) -> Iterator[Obstacle]:
     elif served := hosts_using_dpus(side.tenant):
         yield Obstacle(
             f"The hosts are prepared for {current - 1} primary networks. Another number reassigns virtual functions "
-            f"that are in use on {list_names(list(served))}.",
+            f"that are in use on {listed(list(served), 10)}.",
             "Run `dpu-operator hosts take-back --all` first, and hand the hosts over again afterwards.",
         )
     elif others := [name_of(node) for node in side.tenant.nodes if _SMART_NIC in labels_of(node)]:
         yield Obstacle(
-            f"ovnkube on {list_names(others)} would also request {functions} management functions, because of the "
+            f"ovnkube on {listed(others, 10)} would also request {functions} management functions, because of the "
             f"label {_SMART_NIC}.",
             f"Give those nodes that many, then set {COUNT_KEY} in {OFFLOAD_REF} yourself and run this again.",
         )

@@ -20,10 +20,10 @@ from dpu_operator.hosts.plan.names import (
 )
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.ownership import is_ours
-from dpu_operator.hosts.plan.workloads import list_names
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import HOST_LABEL, RESOURCE_ANNOTATION, Ref
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.nodes.host_label import EVICTED, MOVED_BY, PROGRESS
 
 KEPT = (
@@ -48,7 +48,7 @@ def obstacle(seen: Observation) -> Obstacle | None:
     """Return an obstacle if a host would lose its network, or could no longer be taken back."""
     if dependent := [name for name in seen.marked_hosts if not take_back.is_complete(seen.host(name))]:
         return Obstacle(
-            f"Nothing was removed, because these hosts do not have their own network: {list_names(dependent)}.",
+            f"Nothing was removed, because these hosts do not have their own network: {listed(dependent, 10)}.",
             "Run `dpu-operator hosts take-back --all` first.",
         )
     return None

@@ -9,6 +9,7 @@ from dpu_operator.hosts.plan.steps import Action, Step, Wait, pod_name
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.maintenance.pods import (
     controller_of,
     cordoned_at,
@@ -19,8 +20,6 @@ from dpu_operator.plan.maintenance.pods import (
 )
 from dpu_operator.plan.nodes.host_label import EVICTED
 from dpu_operator.plan.tenant.topology import detect
-
-_MAX_LISTED = 10
 
 
 def drain(host: HostState) -> Iterator[Step]:
@@ -43,7 +42,7 @@ def _evict(host: HostState, pods: Sequence[Obj], kind: str) -> Iterator[Step]:
         yield Action(f"Evict {count} from {host.name}.", evict=running)
     if pods:
         finalizers = sorted({str(name) for pod in pods for name in list_at(pod, "metadata", "finalizers")})
-        yield Wait(f"{list_pods(pods)} to terminate", f"Finalizers: {list_names(finalizers)}." if finalizers else "")
+        yield Wait(f"{list_pods(pods)} to terminate", f"Finalizers: {listed(finalizers, 10)}." if finalizers else "")
 
 
 def workload_pods(host: HostState) -> tuple[Obj, ...]:
@@ -108,10 +107,4 @@ def list_daemon_sets(pods: Iterable[Obj]) -> str:
 
 def list_pods(pods: Sequence[Obj]) -> str:
     """Return "pod a/b" or "pods a/b, a/c" for a message."""
-    return f"{'pod' if len(pods) == 1 else 'pods'} {list_names(sorted(map(pod_name, pods)))}"
-
-
-def list_names(names: Sequence[str]) -> str:
-    """Return the first names, and how many more there are."""
-    rest = f" and {len(names) - _MAX_LISTED} more" if len(names) > _MAX_LISTED else ""
-    return ", ".join(names[:_MAX_LISTED]) + rest
+    return f"{'pod' if len(pods) == 1 else 'pods'} {listed(sorted(map(pod_name, pods)), 10)}"

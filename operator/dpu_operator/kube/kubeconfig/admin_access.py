@@ -32,6 +32,7 @@ from dpu_operator.kube.login import Login, LoginCredential
 from dpu_operator.kube.proxies import read_proxies
 from dpu_operator.model.fields import list_at, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.prose import listed
 from dpu_shared import kubeconfig
 from dpu_shared.errors import UserError
 
@@ -143,12 +144,9 @@ def _select(paths: str | None, context: str) -> Obj | None:
         context = context or current
         if context not in entries["context"]:
             known = list(entries["context"])
-            more = f", and {len(known) - _CONTEXTS_SHOWN} more" if len(known) > _CONTEXTS_SHOWN else ""
             raise UserError(
                 f"There is no context {context!r}." if context else "The kubeconfig has no current-context.",
-                f"Use one of these: {', '.join(known[:_CONTEXTS_SHOWN])}{more}."
-                if known
-                else "Use another kubeconfig.",
+                f"Use one of these: {listed(known, _CONTEXTS_SHOWN)}." if known else "Use another kubeconfig.",
             )
         found: Obj = entries["context"][context]
         return (

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from dpu_operator.kube.budget import MEMORY_PER_HOST, Share
 from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import REFUSAL_DELAY, ListWatch
 from dpu_operator.model.clusters import UNSEEN, Seen
@@ -114,8 +115,6 @@ class WatchGroup:
 
     async def close(self) -> None:
         """Stop all watches, and free their objects."""
-        for task in self._tasks.values():
-            task.cancel()
-        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await cancel_and_wait(*self._tasks.values())
         for store in self._stores.values():
             store.clear()

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Generic, Protocol, TypeVar
 
 from dpu_operator.kube.client import ClusterError
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.kubeconfig.vetting import Access
 
 AGAIN = 60.0
@@ -119,7 +120,5 @@ class PermissionCheck(Generic[N, R]):
             self._task = None
 
     async def close(self) -> None:
-        task = self._task
-        self._stop()
-        if task is not None:
-            await asyncio.gather(task, return_exceptions=True)
+        task, self._task = self._task, None
+        await cancel_and_wait(task)

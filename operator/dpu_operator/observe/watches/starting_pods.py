@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.model.kinds import POD, Obj
 from dpu_operator.model.objects import STARTING
 from dpu_operator.observe.scope import host_pod
@@ -54,7 +55,5 @@ class StartingPods:
             self._on_change()
 
     async def close(self) -> None:
-        if (task := self._task) is not None:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
-            self._task = None
+        await cancel_and_wait(self._task)
+        self._task = None

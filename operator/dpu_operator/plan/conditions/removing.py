@@ -7,6 +7,7 @@ from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.planned import Delete, Patch, Truth
+from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.conditions.machine_config_applied import absent
@@ -58,7 +59,7 @@ def hosts_wait(infra: InfraCluster, held: Sequence[str]) -> str:
     """Return the message for a deletion that waits for the `held` hosts to be uncordoned, or '' if there are none."""
     if not held:
         return ""
-    them = f"{', '.join(held[:3])}{' and others' if len(held) > 3 else ''}"
+    them = listed(held)
     return f"The MachineConfig is removed from the DPUs, but these hosts are still cordoned: {them}.{_skip_hint(infra)}"
 
 

@@ -14,6 +14,7 @@ from dpu_operator.model.clusters import (
 from dpu_operator.model.fields import labels_of, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
@@ -164,7 +165,7 @@ def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition
     if method is not IdentityMethod.BOOTSTRAP:
         return None
     if allowed.impersonate_nodes is False:
-        names = ", ".join(allowed.refused[:3]) + (" and others" if len(allowed.refused) > 3 else "")
+        names = listed(allowed.refused)
         what = f"The kubeconfig in {secret} may not impersonate {names}, which the tenant's node identity requires"
         # With `--node` for the new host alone, the printed role would lock out all other hosts.
         command = "`dpu-operator tenant-rbac -f FILE --infra-kubeconfig FILE`, with --node for each new host"

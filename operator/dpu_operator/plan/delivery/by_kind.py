@@ -5,6 +5,7 @@ from dpu_operator.model.fields import labels_of, list_at, name_of, text_at
 from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery import agent_daemonset, machineconfig, pool_state
 from dpu_operator.plan.tenant.topology import Detection
@@ -55,11 +56,10 @@ def _other_nodes(infra: InfraCluster) -> Problem | None:
     names = [name_of(node) for node in members if DPU_LABEL not in labels_of(node)]
     if not names:
         return None
-    more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
     return Problem(
         Reason.POOL_HAS_OTHER_NODES,
         f"The {infra.delivery.kind} is not created, because pool {infra.spec['poolName']} has nodes without the "
-        f"label {DPU_LABEL}: {', '.join(names[:_NAMED])}{more}.",
+        f"label {DPU_LABEL}: {listed(names, _NAMED)}.",
         "If they are DPUs, label them. Otherwise remove them from the pool, or recreate this OVNKubeConfig with the "
         "DPUs' pool in spec.poolName.",
     )

@@ -153,6 +153,7 @@ def cleared_names(infra: InfraCluster, pool: Obj, machine_config: str) -> frozen
 
 
 def _progress(nodes: tuple[Obj, ...], late: list[Obj]) -> PoolProgress:
+    # Not `listed`: a partial plan has only some of the late DPUs, and could not count the others.
     names = ", ".join(name_of(node) for node in late[:3]) + (" and others" if len(late) > 3 else "")
     return PoolProgress(len(nodes), len(nodes) - len(late), names)
 

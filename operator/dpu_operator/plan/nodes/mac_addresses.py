@@ -15,6 +15,7 @@ from dpu_operator.model.fields import list_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_shared.node_report import HOST_PF_MACS, LENGTH_LIMIT
 
@@ -127,7 +128,7 @@ def _finding(
     if not matches:
         return MacMatch()
     if len(matches) > 1:
-        what = f"By the MAC addresses of its host's functions ({first_names(known)}), {dpu} matches more than one node"
+        what = f"By the MAC addresses of its host's functions ({listed(known)}), {dpu} matches more than one node"
         remedy = f"Annotate the Node with {TENANT_NODE_ANNOTATION}=<the right one>."
         which = _claimants(matches, (nodes[mac] for mac in known))
         return MacMatch(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{what} of the tenant: {which}.", remedy))
@@ -144,10 +145,4 @@ def _finding(
 def _claimants(names: Sequence[str], recorded: Iterable[list[str]]) -> str:
     """List the first names and count the rest, or say "many more" if a `recorded` list reached CLAIMANT_LIMIT."""
     complete = all(len(each) < CLAIMANT_LIMIT for each in recorded)
-    return first_names(names) if complete else f"{', '.join(names[:_SHOWN])} and many more"
-
-
-def first_names(names: Sequence[str]) -> str:
-    """List the first three names and count the rest."""
-    rest = f" and {len(names) - _SHOWN} more" if len(names) > _SHOWN else ""
-    return ", ".join(names[:_SHOWN]) + rest
+    return listed(names) if complete else f"{', '.join(names[:_SHOWN])} and many more"

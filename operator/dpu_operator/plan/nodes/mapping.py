@@ -14,11 +14,12 @@ from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.nodes.host_label import HandOver, dpu_host_label
-from dpu_operator.plan.nodes.mac_addresses import MacMatch, first_names
+from dpu_operator.plan.nodes.mac_addresses import MacMatch
 from dpu_operator.plan.nodes.overrides import (
     ENV_OVERRIDES,
     TENANT_NODE_VARIABLE,
@@ -95,7 +96,7 @@ class NodeMapping:
         doubts = list(self.remarks.values())
         more = [f"{len(doubts) - 2} more have a similar warning in their Events."] if len(doubts) > 2 else []
         found = [f"{dpu} in {e.tenant_node}" for dpu, e in self.entries.items() if e.source == MAC_ADDRESS]
-        by_mac = [f"Found by the MAC addresses of their hosts' functions: {first_names(found)}."] if found else []
+        by_mac = [f"Found by the MAC addresses of their hosts' functions: {listed(found)}."] if found else []
         return " ".join(doubts[:2] + more + by_mac)
 
 

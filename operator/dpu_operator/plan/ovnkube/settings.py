@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 
 from dpu_operator.model.fields import dig, map_at, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.ovnkube.flags import followed, unknown
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_operator.plan.tenant.ovnkube_conf import check, fits, is_number
@@ -72,10 +73,9 @@ class DpuSettings:
         left_out = [f"{what} ({why})" for what, _, why in (entry.partition(": ") for entry in self.omitted)]
         found = [f"The DPUs omit {'; '.join(left_out)}."] if left_out else []
         if self.unknown:
-            names = ", ".join(f"--{name}" for name in self.unknown[:10])
-            more = f" and {len(self.unknown) - 10} others" if len(self.unknown) > 10 else ""
+            names = listed([f"--{name}" for name in self.unknown], 10)
             found.append(
-                f"The tenant's start script passes {names}{more}, which this operator does not recognize or pass on "
+                f"The tenant's start script passes {names}, which this operator does not recognize or pass on "
                 "to the DPUs. Please report it to the operator's maintainers."
             )
         return tuple(found)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, parse_time, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
@@ -377,7 +378,7 @@ def _diagnose_annotations(served: ServedHost, topology: Topology | None) -> Find
 
 def _describe_unready(containers: list[Obj], tenant_node: Obj | None) -> Finding:
     names = [text_at(c, "name") for c in containers if dig(c, "ready") is not True]
-    which = f"{' and '.join(names[:3])}{' and others' if len(names) > 3 else ''}" if names else "its pod"
+    which = listed(names) or "its pod"
     what = f"{which} {'are' if len(names) > 1 else 'is'} not ready yet"
     annotations = map_at(tenant_node, "metadata", "annotations")
     if tenant_node is not None and any(name in _OVNKUBE for name in names):

@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 
 from dpu_operator.model.image_references import DOCKER_HUB, Reference
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.prose import listed
 
 KEY = ".dockerconfigjson"
 _HUB_NAMES = ("docker.io", "index.docker.io", "registry-1.docker.io")
@@ -29,7 +30,6 @@ class RegistryLogin:
 
 
 _UNREADABLE = RegistryLogin("", "")
-_SHOWN = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ def parse_logins(pull_secret: Obj | None) -> Logins:
     except (ValueError, AttributeError, RecursionError):
         return Logins(problem=f"the {KEY} of the pull secret can't be read")
     broken = sorted(place for place, login in found.items() if login == _UNREADABLE)
-    which = ", ".join(broken[:_SHOWN]) + (" and others" if len(broken) > _SHOWN else "")
+    which = listed(broken)
     return Logins(
         {place: login for place, login in found.items() if login is not None and login != _UNREADABLE},
         problem=f"the pull secret's entry for {which} can't be read" if broken else "",

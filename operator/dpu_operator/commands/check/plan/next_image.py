@@ -99,10 +99,6 @@ def _remedy(infra: InfraCluster, have: str, release: str) -> str:
     return mirror if is_newer(have, release) else f"upgrade infra first ({_impact(infra)}), or {mirror}"
 
 
-def _first_and_count(places: Sequence[str]) -> str:
-    return places[0] + (f" and {len(places) - 1} more" if len(places) > 1 else "")
-
-
 def _predict(infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str) -> _Prediction:
     members, lookups = pool_state.members(infra.pool.object, infra.nodes), lookups_for(infra)
     payload = payload_architectures(tenant)

@@ -8,9 +8,10 @@ from collections.abc import Iterator, Sequence
 
 from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan.checks.result import Finding, warning
-from dpu_operator.hosts.plan.workloads import list_names, list_pods
+from dpu_operator.hosts.plan.workloads import list_pods
 from dpu_operator.model.fields import dig, full_name, is_ready, labels_of, text_at
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, Obj
+from dpu_operator.model.prose import listed
 from dpu_operator.model.selectors import matches
 from dpu_operator.plan.maintenance.pods import is_terminating
 
@@ -31,7 +32,7 @@ def findings(pods: Sequence[Obj], lost: Sequence[Obj], inventory: Inventory) -> 
     for name, budgets in budgets_of.items():
         if len(budgets) > 1:
             yield warning(
-                f"Pod {name} can't be evicted, because several PodDisruptionBudgets select it: {list_names(budgets)}. "
+                f"Pod {name} can't be evicted, because several PodDisruptionBudgets select it: {listed(budgets, 10)}. "
                 "Keep only one."
             )
 

@@ -15,6 +15,7 @@ from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
 from dpu_operator.model.kinds import MACHINE_CONFIG, MUTATING_POLICY, SRIOV_NODE_STATE
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import is_in_transition
 from dpu_operator.plan.reports import report_on
@@ -93,7 +94,7 @@ def preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Ite
     if obstacles:
         yield from (failed(obstacle.message) for obstacle in obstacles)
     elif dpu is None:
-        others = workloads.list_names([each.name for each in plan.hosts]) or "none"
+        others = listed([each.name for each in plan.hosts], 10) or "none"
         yield failed(f"No DPU is mapped to {host.name}. Hosts that can be handed over: {others}.")
     else:
         wanted = plan.objects_for([host.name])
