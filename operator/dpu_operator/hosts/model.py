@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.kinds import Kind, Obj
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,14 +71,6 @@ class Inventory:
         return self.objects.get(kind, {}).get(f"{namespace}/{name}", {})
 
 
-@dataclass(frozen=True, slots=True)
-class Obstacle:
-    """Why a host cannot be prepared, and the remedy. If `host` is empty, it affects the whole tenant."""
-
-    what: str
-    remedy: str
-    host: str = ""
-
-    @property
-    def message(self) -> str:
-        return f"{self.what} {self.remedy}"
+def host_problem(what: str, hint: str, host: str = "") -> Problem:
+    """Return why a host cannot be prepared or moved, and the remedy. Without `host`, it affects the whole tenant."""
+    return Problem(Reason.HOST_CHECK_FAILED, what, hint, host)

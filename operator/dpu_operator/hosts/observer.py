@@ -18,13 +18,13 @@ from dpu_operator.hosts.observe import CARDS, NODES, POOLS, read_tenant, setting
 from dpu_operator.hosts.plan.names import MANAGER, POOL_REF
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
-from dpu_operator.hosts.verify.diagnosis import Line
 from dpu_operator.hosts.verify.verifier import Verifier
 from dpu_operator.hosts.watched_list import WatchedList
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.checks import CheckLine
 from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OVN_KUBE_CONFIG, POD, Obj
@@ -123,7 +123,7 @@ class Observer:
             infra, readiness = await host_readiness.observe(client, self.tenant, dpu.infra, host, inventory)
         return dataclasses.replace(dpu, infra=infra), readiness
 
-    async def verify(self, seen: Observation, host: str, labels: Mapping[str, str]) -> list[Line]:
+    async def verify(self, seen: Observation, host: str, labels: Mapping[str, str]) -> list[CheckLine]:
         """Send real traffic from a host that has been handed over, and return one line per check."""
         if self._infra is None or seen.infra is None:
             raise TypeError("a verification needs the infra cluster")

@@ -11,13 +11,13 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan.checks.placement import Placement
-from dpu_operator.hosts.plan.checks.result import Result
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.steps import Wait
 from dpu_operator.hosts.transition import ERROR, TIMED_OUT, HostFailure, Status, Transition
 from dpu_operator.hosts.verification import Verifications
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import ClusterUnreachableError, LoginError
+from dpu_operator.model.checks import CheckResult
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared.errors import UserError
 
@@ -154,7 +154,7 @@ class Rollout:
         await transition.check(clusters, seen, placement)
         if transition.failure:
             return False
-        transition.lines = transition.messages(Result.PENDING)
+        transition.lines = transition.messages(CheckResult.PENDING)
         if transition.lines or not hosts:
             return False
         if transition.verifies and transition.phases:

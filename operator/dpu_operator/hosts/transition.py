@@ -18,7 +18,6 @@ from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import hand_over, steps, take_back
 from dpu_operator.hosts.plan.checks import preflight
 from dpu_operator.hosts.plan.checks.placement import Placement, is_accepted
-from dpu_operator.hosts.plan.checks.result import Check, Result
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import replacements
 from dpu_operator.hosts.plan.state import HostState
@@ -26,6 +25,7 @@ from dpu_operator.hosts.plan.steps import Action, Phase, Verify, Wait, pod_name,
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.shell import quoted
@@ -90,7 +90,7 @@ class Transition:
         self.lines: Sequence[str] = ()
         """What it is doing or waiting for, and its result once it has finished."""
         self.failure: HostFailure | None = None
-        self.checks: list[Check] = []
+        self.checks: list[CheckLine] = []
         self.warnings: list[str] = []
         """Shown with its result."""
         self._replacement_deadline: float | None = None
@@ -119,7 +119,7 @@ class Transition:
     def awaits_verification(self) -> bool:
         return bool(self.phases) and isinstance(self.phases[0].step, Verify)
 
-    def messages(self, result: Result) -> tuple[str, ...]:
+    def messages(self, result: CheckResult) -> tuple[str, ...]:
         """Return the messages of the last checks that had this result."""
         return tuple(each.message for each in self.checks if each.result is result)
 
@@ -153,7 +153,7 @@ class Transition:
                 dpu, readiness = await clusters.readiness(self.host, dpu, placement.inventory)
             checks = partial(preflight.before_hand_over, self.host, dpu, seen.plan, readiness, placement)
             self.checks = await self.mover.compute(checks)
-        if failures := self.messages(Result.FAILED):
+        if failures := self.messages(CheckResult.FAILED):
             self.fail(HostFailure(REJECTED, failures, by_check=True))
 
     async def advance(self, api: Cluster) -> None:

@@ -8,9 +8,9 @@ from dpu_operator.hosts.plan import hand_over
 from dpu_operator.hosts.plan.names import UNVERIFIED
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.transition import ERROR, REJECTED, HostFailure, Transition, patch_node
-from dpu_operator.hosts.verify.diagnosis import Line, Outcome
 from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.user_errors import ClusterUnreachableError, user_errors
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.nodes.host_label import FAILED_CHECKS
 from dpu_shared.errors import UserError
@@ -23,7 +23,7 @@ class Verifications:
 
     def __init__(self, labels: Mapping[str, str]) -> None:
         self._labels = labels
-        self._tasks: dict[str, asyncio.Task[list[Line]]] = {}
+        self._tasks: dict[str, asyncio.Task[list[CheckLine]]] = {}
 
     async def require(self, transition: Transition, clusters: Observer) -> None:
         """Record on the Node that the host must be verified, in case this command is interrupted before that."""
@@ -53,11 +53,11 @@ class Verifications:
             failure = HostFailure(ERROR, (f"error: {error.message}", error.hint, _ADVICE), cause=(error.message,))
             await _fail(clusters, transition, "it could not run", failure)
             return
-        if checks := ", ".join(line.check for line in lines if line.outcome is Outcome.FAILED):
-            cause = tuple(_messages(lines, Outcome.FAILED))
+        if checks := ", ".join(line.name for line in lines if line.result is CheckResult.FAILED):
+            cause = tuple(_messages(lines, CheckResult.FAILED))
             await _fail(clusters, transition, checks, HostFailure(REJECTED, (*cause, _ADVICE), cause=cause))
             return
-        transition.warnings = _messages(lines, Outcome.WARNING)
+        transition.warnings = _messages(lines, CheckResult.WARNING)
         await _patch(clusters, transition, {"metadata": {"annotations": {UNVERIFIED: None, FAILED_CHECKS: None}}})
 
     async def cancel(self) -> None:
@@ -76,5 +76,5 @@ async def _patch(clusters: Observer, transition: Transition, patch: Obj) -> bool
         return await patch_node(clusters.tenant, transition.name, patch)
 
 
-def _messages(lines: list[Line], outcome: Outcome) -> list[str]:
-    return [f"Check {line.check}: {line.message}" for line in lines if line.outcome is outcome]
+def _messages(lines: list[CheckLine], result: CheckResult) -> list[str]:
+    return [f"Check {line.name}: {line.message}" for line in lines if line.result is result]

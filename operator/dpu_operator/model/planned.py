@@ -48,13 +48,16 @@ class Condition:
 
 
 class Problem(NamedTuple):
-    """A reason, a message that describes the problem, and a hint on how to fix it."""
+    """A reason, a message that describes the problem, and a hint on how to fix it.
+
+    In `plan.pods`, both are clauses without a final period, which become part of a sentence about the DPU.
+    """
 
     reason: Reason
     what: str
     hint: str = ""
     node: str = ""
-    """The infra Node whose labels or variables have this problem, if it is about a single one."""
+    """The Node that has this problem, if it is about a single one."""
 
     @property
     def message(self) -> str:

@@ -9,7 +9,7 @@ from dpu_operator.commands.add_tenant import endpoint, kubeconfigs, observe, pla
 from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
 from dpu_operator.commands.add_tenant.options import SetupOptions
-from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
+from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.prompt import is_unattended, require_confirmation
 from dpu_operator.commands.files.resource_file import read_config
@@ -21,6 +21,7 @@ from dpu_operator.kube.addresses import server_url
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.certificates import ca_bundle
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import NODE, SERVICE_ACCOUNT, Obj
@@ -61,7 +62,7 @@ class _Credential:
 class _Work:
     """Everything that the command would do. It is empty if a prerequisite is missing."""
 
-    checks: list[Prerequisite]
+    checks: list[CheckLine]
     setup: plan.Setup | None = None
     in_tenant: tuple[NeededChange, ...] = ()
     in_infra: tuple[NeededChange, ...] = ()
@@ -83,7 +84,7 @@ def main(options: SetupOptions) -> int:
     as_json = options.output == "json"
     # Standard output is kept for the JSON or the objects, if there are any.
     show = console.warn if as_json or options.dry_run else console.show
-    problems = [line for line in work.checks if line.state is CheckState.MISSING]
+    problems = [line for line in work.checks if line.result is CheckResult.MISSING]
     console.warn(*(f"{'warning' if work.setup else 'missing'}: {line.message}" for line in problems))
     console.warn(*(f"warning: {each}" for each in work.warnings))
     expires = ""
@@ -275,7 +276,7 @@ def _print_objects(work: _Work) -> None:
 def _as_json(work: _Work, expires: str) -> Obj:
     return {
         "applied": bool(expires),
-        "checks": [dataclasses.asdict(line) for line in work.checks],
+        "checks": [prerequisites.as_json(line) for line in work.checks],
         "warnings": list(work.warnings),
         "hosts": list(work.setup.admission.hosts if work.setup else ()),
         "changes": {

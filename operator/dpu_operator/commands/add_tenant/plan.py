@@ -5,11 +5,11 @@ from dataclasses import dataclass, field
 
 from dpu_operator.commands.add_tenant.admission import Admission, Consent, decide
 from dpu_operator.commands.check.plan import prerequisites
-from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
 from dpu_operator.hosts.plan.changes import NeededChange, changes
 from dpu_operator.hosts.plan.mapped import find_hosts
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, Obj
@@ -82,17 +82,17 @@ def accounts(stated: Obj) -> dict[str, str]:
     return {spec["kubeConfigFile"]: OPERATOR_ACCOUNT, spec["nodeKubeConfigFile"]: DPUS_ACCOUNT}
 
 
-def checks(clusters: Clusters) -> list[Prerequisite]:
+def checks(clusters: Clusters) -> list[CheckLine]:
     """Return the results of the prerequisite checks, except those for objects that this command creates."""
     lines = prerequisites.infra_lines(clusters.infra, clusters.installed)
     lines += prerequisites.tenant_lines(clusters.infra, clusters.tenant)
     return [line for line in lines if line.name not in _FIXED_BY_THIS_COMMAND]
 
 
-def blockers(clusters: Clusters) -> list[Prerequisite]:
+def blockers(clusters: Clusters) -> list[CheckLine]:
     """Return the failed checks that prevent any change. Most apply only to a new tenant, not to a token renewal."""
     needed = ("resource",) if clusters.resource else _NEEDED_FOR_A_NEW_TENANT
-    return [line for line in checks(clusters) if line.name in needed and line.state is CheckState.MISSING]
+    return [line for line in checks(clusters) if line.name in needed and line.result is CheckResult.MISSING]
 
 
 def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: bool = True) -> Setup:

@@ -11,7 +11,7 @@ from dpu_operator.commands.check import check, registries
 from dpu_operator.commands.check.options import CheckOptions
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.plan.features import change_line, feature_lines
-from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
+from dpu_operator.commands.check.plan.prerequisites import infra_line, tenant_line
 from dpu_operator.commands.check.plan.upgrade import lookups_needed, upgrade_lines
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.files.resource_file import load_config
@@ -19,6 +19,7 @@ from dpu_operator.commands.status.plan.trouble import troubles
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.health import State
 from dpu_operator.model.image_references import Lookup
@@ -42,10 +43,10 @@ def main(filename: str, options: CheckOptions) -> int:
     lines = asyncio.run(_check(infra_access(options), config, options.upgrade_to))
     complete = prerequisites.is_complete(lines)
     if options.output == "json":
-        console.show_json({"ok": complete, "checks": [dataclasses.asdict(line) for line in lines]})
+        console.show_json({"ok": complete, "checks": [prerequisites.as_json(line) for line in lines]})
     else:
         for line in lines:
-            console.show(f"{line.state:<8} {line.cluster:<7} {line.name:<11} {line.message}")
+            console.show(f"{line.result:<8} {line.cluster:<7} {line.name:<11} {line.message}")
     return 0 if complete else 3
 
 
@@ -57,7 +58,7 @@ class _Upgrade:
     sources: RegistrySettings
 
 
-async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> list[Prerequisite]:
+async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> list[CheckLine]:
     """Check the infra cluster, and then the tenant with the kubeconfigs that are stored in infra.
 
     Raises:
@@ -78,22 +79,22 @@ async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> 
     return [*_operator_status(infra), *lines, *await _tenant(infra, into, of_dpus, now, upgrade)]
 
 
-def _operator_status(infra: InfraCluster) -> list[Prerequisite]:
+def _operator_status(infra: InfraCluster) -> list[CheckLine]:
     """Return the status of an existing resource. It comes first, because the operator sees more than a command."""
     if "status" not in infra.config:
         return []
     first = next(iter(troubles(infra)), None)
     if first is None:
-        return [Prerequisite("infra", "status", CheckState.OK, f"OVNKubeConfig {infra.owner} is Ready.")]
+        return [infra_line("status", CheckResult.OK, f"OVNKubeConfig {infra.owner} is Ready.")]
     if first.state is State.WAITING:
-        return [Prerequisite("infra", "status", CheckState.OK, first.message)]
+        return [infra_line("status", CheckResult.OK, first.message)]
     if first.moves:
         outlook = RESOLVES if known_reason(first.reason).course is Course.TRANSIENT else USUALLY_RESOLVES
-        return [Prerequisite("infra", "status", CheckState.UNKNOWN, f"{first.message} {outlook}")]
-    return [Prerequisite("infra", "status", CheckState.MISSING, first.message)]
+        return [infra_line("status", CheckResult.UNKNOWN, f"{first.message} {outlook}")]
+    return [infra_line("status", CheckResult.MISSING, first.message)]
 
 
-async def _kubeconfigs(cluster: Cluster, config: Obj) -> tuple[Access | Prerequisite, Reading | None]:
+async def _kubeconfigs(cluster: Cluster, config: Obj) -> tuple[Access | CheckLine, Reading | None]:
     """Return the operator's access to the tenant or a kubeconfig's problem, and the DPUs' separate kubeconfig."""
     space, spec = config["metadata"]["namespace"], config["spec"]
     own = await _kubeconfig(cluster, space, spec["kubeConfigFile"])
@@ -102,32 +103,32 @@ async def _kubeconfigs(cluster: Cluster, config: Obj) -> tuple[Access | Prerequi
         return _usable(own, spec["kubeConfigFile"]), None
     of_dpus = await _kubeconfig(cluster, space, name)
     problem = _usable(of_dpus, name)
-    return problem if isinstance(problem, Prerequisite) else _usable(own, spec["kubeConfigFile"]), of_dpus
+    return problem if isinstance(problem, CheckLine) else _usable(own, spec["kubeConfigFile"]), of_dpus
 
 
 async def _kubeconfig(cluster: Cluster, space: str, name: str) -> Reading:
     return credentials.read(await once.seen(cluster, Ref(SECRET, space, name)), name=name, namespace=space)
 
 
-def _usable(reading: Reading, name: str) -> Access | Prerequisite:
+def _usable(reading: Reading, name: str) -> Access | CheckLine:
     if reading.access is not None:
         return reading.access
     if reading.credential.seen in (Visibility.PRESENT, Visibility.ABSENT):
         why = f"{reading.credential.problem} {reading.credential.hint}"
-        return Prerequisite("tenant", "kubeconfig", CheckState.MISSING, why)
+        return tenant_line("kubeconfig", CheckResult.MISSING, why)
     hidden = f"Your kubeconfig may not read Secret {name}. Use an administrator's kubeconfig."
-    return Prerequisite("tenant", "kubeconfig", CheckState.UNKNOWN, hidden)
+    return tenant_line("kubeconfig", CheckResult.UNKNOWN, hidden)
 
 
 async def _tenant(
     infra: InfraCluster,
-    access: Access | Prerequisite,
+    access: Access | CheckLine,
     of_dpus: Reading | None,
     now: dt.datetime,
     upgrade: _Upgrade | None,
-) -> list[Prerequisite]:
+) -> list[CheckLine]:
     rest = unchecked_lines(infra, upgrade.release if upgrade else None)[1:]
-    if isinstance(access, Prerequisite):
+    if isinstance(access, CheckLine):
         return [access, *rest]
     namespace = infra.spec["tenantNamespace"]
     access = access.with_retries()
@@ -142,23 +143,22 @@ async def _tenant(
         wanted = bool(prerequisites.drain_lines(infra, DrainPermissions()))
         drains = prerequisites.drain_lines(infra, await drain_permissions.read(access)) if wanted else []
     except UserError as error:
-        return [Prerequisite("tenant", "kubeconfig", CheckState.MISSING, f"{error.message} {error.hint}"), *rest]
+        return [tenant_line("kubeconfig", CheckResult.MISSING, f"{error.message} {error.hint}"), *rest]
     except ClusterError as error:
         return [
-            Prerequisite("tenant", "kubeconfig", CheckState.UNKNOWN, f"The tenant stopped responding: {error}."),
+            tenant_line("kubeconfig", CheckResult.UNKNOWN, f"The tenant stopped responding: {error}."),
             *rest,
         ]
     if problem := tenant.credential.problem:
-        return [Prerequisite("tenant", "kubeconfig", CheckState.MISSING, f"{problem} {tenant.credential.hint}"), *rest]
+        return [tenant_line("kubeconfig", CheckResult.MISSING, f"{problem} {tenant.credential.hint}"), *rest]
     expired = access.expires is not None and access.expires <= now
     accepted = f"{access.host} responds ({tried.version}), and the {access.what} {check.describe_expiry(access, now)}."
     lacking = " ".join(check.problems(tried.lines, "spec.tenantNamespace"))
     return [
-        Prerequisite("tenant", "kubeconfig", CheckState.MISSING if expired else CheckState.OK, accepted),
-        Prerequisite(
-            "tenant",
+        tenant_line("kubeconfig", CheckResult.MISSING if expired else CheckResult.OK, accepted),
+        tenant_line(
             "objects",
-            CheckState.MISSING if lacking else CheckState.OK,
+            CheckResult.MISSING if lacking else CheckResult.OK,
             lacking or "All required objects exist and are readable.",
         ),
         prerequisites.dpu_access(infra, tenant),
@@ -170,7 +170,7 @@ async def _tenant(
     ]
 
 
-async def _upgraded(infra: InfraCluster, tenant: TenantCluster, upgrade: _Upgrade) -> list[Prerequisite]:
+async def _upgraded(infra: InfraCluster, tenant: TenantCluster, upgrade: _Upgrade) -> list[CheckLine]:
     """Check the upgrade, after looking up the image that the operator would select."""
 
     def with_lookups(results: Mapping[str, Lookup]) -> InfraCluster:
@@ -200,13 +200,11 @@ async def _with_permissions(infra: InfraCluster, tenant: TenantCluster, of_dpus:
     )
 
 
-def unchecked_lines(infra: InfraCluster, upgrade_to: str | None = None) -> list[Prerequisite]:
+def unchecked_lines(infra: InfraCluster, upgrade_to: str | None = None) -> list[CheckLine]:
     """Return every check of the tenant with the result "unknown", for when its kubeconfig does not work."""
     lines = [*prerequisites.tenant_lines(infra, UNSEEN_TENANT), *feature_lines(infra, UNSEEN_TENANT)]
     if upgrade_to:
         lines += [change_line(infra, UNSEEN_TENANT, upgrade_to), *upgrade_lines(infra, UNSEEN_TENANT, upgrade_to)]
     lines += prerequisites.drain_lines(infra, DrainPermissions())
     names = ["kubeconfig", "objects", "DPU access", *(line.name for line in lines)]
-    return [
-        Prerequisite("tenant", name, CheckState.UNKNOWN, "This is checked once the kubeconfig works.") for name in names
-    ]
+    return [tenant_line(name, CheckResult.UNKNOWN, "This is checked once the kubeconfig works.") for name in names]

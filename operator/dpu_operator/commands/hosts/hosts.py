@@ -10,7 +10,7 @@ from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.options import PrepareOptions
 from dpu_operator.hosts import observe as observed
-from dpu_operator.hosts.model import HostSide, Obstacle
+from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.changes import NeededChange, changes, rebooting, unserved
 from dpu_operator.hosts.plan.compose import HostsPlan, plan
 from dpu_operator.hosts.plan.names import MANAGER
@@ -20,6 +20,7 @@ from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.kinds import Obj, kind_of
+from dpu_operator.model.planned import Problem
 from dpu_operator.observe import snapshot
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -94,7 +95,7 @@ def _comments(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: st
         yield f"# Applying it reboots {reboots}."
 
 
-def _as_json(found: HostsPlan, obstacles: Sequence[Obstacle]) -> Obj:
+def _as_json(found: HostsPlan, obstacles: Sequence[Problem]) -> Obj:
     ports = dict(found.ports)
     return {
         "objects": list(map(protected, found.objects)),
@@ -107,7 +108,7 @@ def _as_json(found: HostsPlan, obstacles: Sequence[Obstacle]) -> Obj:
             }
             for host in found.hosts
         ],
-        "obstacles": [{"host": each.host or None, "what": each.what, "remedy": each.remedy} for each in obstacles],
+        "obstacles": [{"host": each.node or None, "what": each.what, "remedy": each.hint} for each in obstacles],
         "notes": list(found.notes),
     }
 

@@ -5,9 +5,9 @@ import shlex
 from collections.abc import Sequence
 
 from dpu_operator.commands.hosts.options import MoveOptions
-from dpu_operator.hosts.plan.checks.result import Result
 from dpu_operator.hosts.plan.standing import describe
 from dpu_operator.hosts.transition import Transition
+from dpu_operator.model.checks import CheckResult
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.model.shell import quoted
@@ -54,7 +54,7 @@ class HostsOutput:
     def rejected(self, transitions: Sequence[Transition]) -> None:
         """Print the failed checks of a command that has changed nothing."""
         unchanged = "No host was changed" if self.several else f"{transitions[0].name} was not changed"
-        console.warn(*_grouped(transitions, Result.FAILED), f"{unchanged}. --dry-run shows all checks.")
+        console.warn(*_grouped(transitions, CheckResult.FAILED), f"{unchanged}. --dry-run shows all checks.")
 
     def intention(self, tenant: str, transitions: Sequence[Transition], max_unavailable: int) -> None:
         """Print what the command is about to do, and the warnings that an administrator should read first."""
@@ -70,7 +70,7 @@ class HostsOutput:
                 "are lost, and each reboots."
             )
         self.show(f"In the tenant {tenant}, {what} You can interrupt this command and run it again.")
-        self.show(*(f"Warning: {line}" for line in _grouped(transitions, Result.WARNING)))
+        self.show(*(f"Warning: {line}" for line in _grouped(transitions, CheckResult.WARNING)))
 
     def stopped(self, cause: Sequence[str], unfinished: Sequence[Transition], *, fresh: bool) -> None:
         """Print why the command stops, the state that hosts are left in, and how to continue or go back."""
@@ -117,7 +117,7 @@ class HostsOutput:
         return " ".join(["dpu-operator hosts", verb, shlex.join(words), *selection])
 
 
-def _grouped(transitions: Sequence[Transition], result: Result) -> list[str]:
+def _grouped(transitions: Sequence[Transition], result: CheckResult) -> list[str]:
     """Return the messages of the checks with this result. Those that differ only in the host's name appear once."""
     groups: dict[tuple[str, ...], list[tuple[str, str]]] = {}
     for each in transitions:

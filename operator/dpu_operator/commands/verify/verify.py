@@ -1,7 +1,6 @@
 """The entry point of `dpu-operator verify`."""
 
 import asyncio
-import dataclasses
 import datetime as dt
 import signal
 import sys
@@ -10,18 +9,18 @@ from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.verify.options import VerifyOptions
 from dpu_operator.hosts.verify import plan
-from dpu_operator.hosts.verify.diagnosis import Line, Outcome
 from dpu_operator.hosts.verify.verifier import PERMISSIONS, Verifier
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import Obj
 from dpu_operator.observe import snapshot
 from dpu_shared import console
 
 
-def has_passed(lines: list[Line]) -> bool:
-    return all(line.outcome is not Outcome.FAILED for line in lines)
+def has_passed(lines: list[CheckLine]) -> bool:
+    return all(line.result is not CheckResult.FAILED for line in lines)
 
 
 def main(options: VerifyOptions) -> int:
@@ -35,14 +34,18 @@ def main(options: VerifyOptions) -> int:
     passed = all(map(has_passed, results.values()))
     if options.output == "json":
         hosts = [
-            {"name": host, "ok": has_passed(lines), "checks": [dataclasses.asdict(line) for line in lines]}
+            {"name": host, "ok": has_passed(lines), "checks": list(map(_as_json, lines))}
             for host, lines in results.items()
         ]
         console.show_json({"ok": passed, "hosts": hosts})
     return 0 if passed else 3
 
 
-async def _verify_all(infra: Access, tenant: Access, config: Obj, options: VerifyOptions) -> dict[str, list[Line]]:
+def _as_json(line: CheckLine) -> dict[str, str]:
+    return {"check": line.name, "outcome": line.result, "message": line.message}
+
+
+async def _verify_all(infra: Access, tenant: Access, config: Obj, options: VerifyOptions) -> dict[str, list[CheckLine]]:
     if task := asyncio.current_task():
         # Like Ctrl-C, SIGTERM cancels this task, which then deletes the temporary namespace.
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
@@ -56,7 +59,7 @@ async def _verify_all(infra: Access, tenant: Access, config: Obj, options: Verif
                 console.warn(f"Sending traffic from pods on {host} …")
             results[host] = await verifier.verify(host)
             if options.output == "text":
-                console.show(*(f"{each.outcome:<8} {host}  {each.check:<11} {each.message}" for each in results[host]))
+                console.show(*(f"{each.result:<8} {host}  {each.name:<11} {each.message}" for each in results[host]))
     return results
 
 

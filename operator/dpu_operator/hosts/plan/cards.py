@@ -6,10 +6,11 @@ The data comes from the SriovNetworkNodeState that the tenant's SR-IOV network o
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from dpu_operator.hosts.model import Obstacle
+from dpu_operator.hosts.model import host_problem
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
+from dpu_operator.model.planned import Problem
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated, normalize, reported
 from dpu_operator.plan.reports import report_on
 
@@ -32,7 +33,7 @@ class Port:
     """Its entry in the SriovNetworkNodeState. Ports with the same name and number of functions share their policies."""
 
 
-def find_port(node: Obj, dpu: Obj, state: Obj | None) -> Port | Obstacle:
+def find_port(node: Obj, dpu: Obj, state: Obj | None) -> Port | Problem:
     """Return the port that the DPU's bridge serves, or the reason why no port is usable.
 
     Args:
@@ -43,14 +44,14 @@ def find_port(node: Obj, dpu: Obj, state: Obj | None) -> Port | Obstacle:
     """
     host = name_of(node)
     if state is None:
-        return Obstacle(
+        return host_problem(
             f"The tenant's SR-IOV network operator has not reported the network cards of {host}.",
             "Check that its pod sriov-network-config-daemon runs there, and run this again.",
             host,
         )
     cards = [each for each in list_at(state, "status", "interfaces") if is_bluefield(each)]
     if not cards:
-        return Obstacle(
+        return host_problem(
             f"The tenant's SR-IOV network operator reports no BlueField-2 or -3 in {host}.",
             "Check which DPU is mapped to it, and whether `lspci` shows the card there.",
             host,
@@ -59,7 +60,7 @@ def find_port(node: Obj, dpu: Obj, state: Obj | None) -> Port | Obstacle:
     # Bonded ports share a MAC address. In that case, the card can be identified only if there is just one.
     own = [each for each in cards if normalize(text_at(each, "mac")) in macs] or cards
     if len({_card(each) for each in own}) > 1:
-        return Obstacle(
+        return host_problem(
             f"{host} has more than one BlueField, and none has a MAC address that its DPU reports.",
             "Wait until the DPU's agent has reported, and run this again.",
             host,
@@ -68,7 +69,7 @@ def find_port(node: Obj, dpu: Obj, state: Obj | None) -> Port | Obstacle:
         address = f"{_card(own[0])}.{report.uplink_port}"
         if served := next((each for each in cards if text_at(each, "pciAddress") == address), None):
             return _usable(host, served)
-        return Obstacle(
+        return host_problem(
             f"The bridge of {name_of(dpu)} uses port {report.uplink_port} of the card, but the SR-IOV network operator "
             f"reports no device {address} in {host}.",
             "Check whether `lspci` shows it there, or connect the DPU through the other port.",
@@ -109,20 +110,20 @@ def _card(interface: Obj) -> str:
     return text_at(interface, "pciAddress").partition(".")[0]
 
 
-def _usable(host: str, interface: Obj) -> Port | Obstacle:
+def _usable(host: str, interface: Obj) -> Port | Problem:
     name, functions = text_at(interface, "name"), dig(interface, "totalvfs")
     functions = max(functions, 0) if isinstance(functions, int) else 0
     if not name:
-        return Obstacle(
+        return host_problem(
             f"The BlueField in {host} has no network device there.",
             "Check that the mlx5_core driver is bound to it.",
             host,
         )
     if functions < 2:
         has = {0: "no virtual functions", 1: "one virtual function, which leaves none for pods"}[functions]
-        return Obstacle(f"Port {name} of {host} has {has}.", _FIRMWARE_REMEDY, host)
+        return host_problem(f"Port {name} of {host} has {has}.", _FIRMWARE_REMEDY, host)
     if functions > MAX_FUNCTIONS:
-        return Obstacle(
+        return host_problem(
             f"Port {name} of {host} has {functions} virtual functions, "
             f"but the SR-IOV network operator supports at most {MAX_FUNCTIONS}.",
             f"Set NUM_OF_VFS={MAX_FUNCTIONS} in the card's firmware, and power-cycle the host.",

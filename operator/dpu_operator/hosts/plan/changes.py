@@ -5,11 +5,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from dpu_operator.hosts.model import HostSide, Obstacle
+from dpu_operator.hosts.model import HostSide, host_problem
 from dpu_operator.hosts.plan.names import POOL
 from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, Obj, kind_of
 from dpu_operator.model.objects import Ref, ref_of
+from dpu_operator.model.planned import Problem
 from dpu_operator.plan.delivery.pool_state import role_label
 from dpu_operator.plan.diff import differences
 
@@ -62,11 +63,11 @@ def _changes_configuration(change: NeededChange) -> bool:
     return not change.fields or any(each.startswith("spec.") for each in change.fields)
 
 
-def unserved(objects: Iterable[Obj], side: HostSide) -> tuple[Obstacle, ...]:
+def unserved(objects: Iterable[Obj], side: HostSide) -> tuple[Problem, ...]:
     """Return an obstacle for each kind that the tenant does not serve, naming the component that provides it."""
     missing = dict.fromkeys(kind for obj in objects if (kind := kind_of(obj)) in side.unserved)
     return tuple(
-        Obstacle(
+        host_problem(
             f"The tenant does not know the type {kind.kind}.",
             f"Install {_PROVIDERS.get(kind.group, 'the component that provides it')}, and run this again.",
         )

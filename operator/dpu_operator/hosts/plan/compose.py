@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from dpu_operator.hosts.model import HostSide, Obstacle
+from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan import policies, primary_networks, refusals, tenant_objects, virtual_functions
 from dpu_operator.hosts.plan.cards import Port, address_is_elsewhere, find_port, other_mellanox
 from dpu_operator.hosts.plan.mapped import Host, find_hosts
@@ -14,6 +14,7 @@ from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.nodes.host_label import ordinary_workers
 from dpu_operator.plan.tenant.topology import detect
@@ -28,7 +29,7 @@ class HostsPlan:
     """The mapped nodes that are eligible as hosts."""
     ports: tuple[tuple[str, Port], ...] = ()
     """The BlueField port of each host, if it is known."""
-    obstacles: tuple[Obstacle, ...] = ()
+    obstacles: tuple[Problem, ...] = ()
     notes: tuple[str, ...] = ()
     """Informational messages that do not block any host."""
 
@@ -144,12 +145,12 @@ class _Cards:
         self.management = tenant_objects.management_resource(side.live.get(OFFLOAD_REF))
         self.ports: dict[str, Port] = {}
         self.ours: dict[str, Port] = {}
-        self.obstacles: list[Obstacle] = []
+        self.obstacles: list[Problem] = []
         self.notes: list[str] = []
         states = {name_of(state): state for state in side.cards}
         for host in hosts:
             port = find_port(host.node, host.dpu, states.get(host.name))
-            if isinstance(port, Obstacle):
+            if isinstance(port, Problem):
                 self.obstacles.append(port)
                 continue
             if too_small := primary_networks.card_obstacle(host.name, port, functions):
@@ -157,7 +158,7 @@ class _Cards:
                 continue
             self.ports[host.name] = port
             others = policies.existing_policies(host.node, port, side.policies, self.management)
-            if isinstance(others, Obstacle):
+            if isinstance(others, Problem):
                 self.obstacles.append(others)
             elif others:
                 self.notes.append(

@@ -8,13 +8,14 @@ import json
 from collections.abc import Iterator
 from dataclasses import replace
 
-from dpu_operator.hosts.model import Obstacle
+from dpu_operator.hosts.model import host_problem
 from dpu_operator.hosts.plan import cards, machine_config, pool_limit, steps, workloads
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, POOL
 from dpu_operator.hosts.plan.state import FULL_OVNKUBE, KEEP_CORDON, OWN_CHASSIS_ID, HostState, ServingDpu
 from dpu_operator.hosts.plan.steps import Action, Phase, Step, Verify, Wait, phase
 from dpu_operator.model.fields import dig, is_ready, list_at, text_at
 from dpu_operator.model.kinds import SRIOV_NODE_STATE, Obj
+from dpu_operator.model.planned import Problem
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal, is_held
@@ -73,14 +74,14 @@ def pending_change(dpu: ServingDpu) -> str:
     return message if state in (Reason.REBOOT_REQUIRED, Reason.BLOCKED) and waits_for_empty_host(dpu.node) else ""
 
 
-def dpu_problem(dpu: ServingDpu) -> Obstacle | None:
+def dpu_problem(dpu: ServingDpu) -> Problem | None:
     """Return why the DPU can't serve a host, apart from a pending change, according to its Node and its agent."""
     (state, message), report = _agent_state(dpu), report_on(dpu.node)
     can_serve = state is Reason.READY or (state is Reason.DEGRADED and report and report.can_serve)
     if not (can_serve or pending_change(dpu)):
-        return Obstacle(f"The DPU {dpu.name} is not ready for its host: {message}.", HOST_REMEDIES[state])
+        return host_problem(f"The DPU {dpu.name} is not ready for its host: {message}.", HOST_REMEDIES[state])
     if not is_ready(dpu.node) or dig(dpu.node, "spec", "unschedulable"):
-        return Obstacle(f"The DPU {dpu.name} is cordoned or not Ready.", "Wait until it is Ready, and uncordon it.")
+        return host_problem(f"The DPU {dpu.name} is cordoned or not Ready.", "Wait until it is Ready, and uncordon it.")
     return None
 
 
@@ -94,7 +95,7 @@ def preset_address(host: HostState, dpu: ServingDpu) -> str:
         return ""
     port = cards.find_port(host.node, dpu.node, host.cards)
     addresses = list_at(cards.gateway(host.node), "ip-addresses")
-    if isinstance(port, Obstacle) or cards.address_is_elsewhere(host.node, port) or not addresses:
+    if isinstance(port, Problem) or cards.address_is_elsewhere(host.node, port) or not addresses:
         return ""
     return json.dumps({"ipv4": addresses[0]}, separators=(",", ":"))
 

@@ -2,11 +2,12 @@
 
 from dataclasses import dataclass, replace
 
-from dpu_operator.hosts.model import Obstacle
+from dpu_operator.hosts.model import host_problem
 from dpu_operator.hosts.plan.state import ServingDpu, network_label
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.planned import Problem
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.mapping import map_nodes
 
@@ -24,19 +25,21 @@ class Host:
         return name_of(self.node)
 
 
-def find_hosts(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, ...], tuple[Obstacle, ...]]:
+def find_hosts(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, ...], tuple[Problem, ...]]:
     """Return the hosts sorted by name, and an obstacle for each DPU that has no host."""
     dpus = {name_of(node): node for node in pool_state.members(infra.pool.object, infra.nodes)}
     if not dpus:
         pool = infra.spec["poolName"]
-        empty_pool = Obstacle(f"The pool {pool} has no DPU in the infra cluster.", "See `dpu-operator check -f FILE`.")
+        empty_pool = host_problem(
+            f"The pool {pool} has no DPU in the infra cluster.", "See `dpu-operator check -f FILE`."
+        )
         return (), (empty_pool,)
     mapping = map_nodes(tuple(dpus.values()), tenant=_labelled(tenant), env_overrides=infra.env_overrides)
     if mapping.unknown:
-        return (), (Obstacle("The tenant's nodes can't be read.", "Use the kubeconfig of its administrator."),)
+        return (), (host_problem("The tenant's nodes can't be read.", "Use the kubeconfig of its administrator."),)
     nodes = {name_of(node): node for node in tenant.nodes}
     found = [Host(nodes[tenant_node], dpus[dpu]) for dpu, tenant_node in mapping.tenant_nodes.items()]
-    problems = tuple(Obstacle(problem.what, problem.hint) for problem in mapping.problems.values())
+    problems = tuple(host_problem(problem.what, problem.hint) for problem in mapping.problems.values())
     return tuple(sorted(found, key=lambda host: host.name)), problems
 
 

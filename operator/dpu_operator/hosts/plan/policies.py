@@ -8,13 +8,14 @@ applied, and each combination of port name and function count gets its own label
 import re
 from collections.abc import Collection, Iterable
 
-from dpu_operator.hosts.model import Obstacle
+from dpu_operator.hosts.model import host_problem
 from dpu_operator.hosts.plan.cards import Port
 from dpu_operator.hosts.plan.names import PODS, POOL
 from dpu_operator.hosts.plan.ownership import is_ours
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL, MELLANOX, SRIOV_NAMESPACE
+from dpu_operator.model.planned import Problem
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.pool_state import role_label
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, hosts_command
@@ -70,7 +71,7 @@ def _policy(purpose: str, port: Port, functions: str, resource: str) -> Obj:
     }
 
 
-def existing_policies(host: Obj, port: Port, policies: Iterable[Obj], management: str) -> tuple[str, ...] | Obstacle:
+def existing_policies(host: Obj, port: Port, policies: Iterable[Obj], management: str) -> tuple[str, ...] | Problem:
     """Return the administrator's own policies for this port's functions, or an obstacle if they omit the host.
 
     Args:
@@ -85,7 +86,7 @@ def existing_policies(host: Obj, port: Port, policies: Iterable[Obj], management
     names = tuple(sorted(map(name_of, others)))
     if not others or management in [text_at(each, "spec", "resourceName") for each in others]:
         return names
-    return Obstacle(
+    return host_problem(
         f"SriovNetworkNodePolicy {names[0]} divides {port.name} of {name_of(host)}, and leaves no function for the "
         "host itself.",
         "Change its nodeSelector or nicSelector so that it no longer selects this port.",

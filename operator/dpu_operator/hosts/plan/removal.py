@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from dpu_operator.hosts.model import Obstacle
+from dpu_operator.hosts.model import host_problem
 from dpu_operator.hosts.plan import take_back
 from dpu_operator.hosts.plan.names import (
     ADMISSION,
@@ -23,6 +23,7 @@ from dpu_operator.hosts.plan.ownership import is_ours
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import HOST_LABEL, RESOURCE_ANNOTATION, Ref
+from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.nodes.host_label import EVICTED, MOVED_BY, PROGRESS
 
@@ -44,10 +45,10 @@ class Leftover:
         return f"removes {self.mark} from {self.ref}" if self.patch else f"deletes {self.ref}"
 
 
-def obstacle(seen: Observation) -> Obstacle | None:
+def obstacle(seen: Observation) -> Problem | None:
     """Return an obstacle if a host would lose its network, or could no longer be taken back."""
     if dependent := [name for name in seen.marked_hosts if not take_back.is_complete(seen.host(name))]:
-        return Obstacle(
+        return host_problem(
             f"Nothing was removed, because these hosts do not have their own network: {listed(dependent, 10)}.",
             "Run `dpu-operator hosts take-back --all` first.",
         )

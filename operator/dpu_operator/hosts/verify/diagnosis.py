@@ -1,34 +1,16 @@
 """Turns the results of the probe into one line per check, with the likely cause of each failure."""
 
-import enum
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from dpu_operator.hosts.verify.plan import LABEL, Check, Participants
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted
 from dpu_operator.model.shell import quoted
 
 _NEED_THE_WORKER = (Check.CLUSTER_IP, Check.DNS, Check.EXISTING, Check.MTU)
 """Checks that send traffic to other nodes' pods, and so must fail if that path is broken."""
-
-
-class Outcome(enum.StrEnum):
-    OK = "ok"
-    FAILED = "failed"
-    WARNING = "warning"
-    """Traffic passes, but something deserves attention."""
-    SKIPPED = "skipped"
-    UNKNOWN = "unknown"
-
-
-@dataclass(frozen=True, slots=True)
-class Line:
-    """The result of one check."""
-
-    check: Check
-    outcome: Outcome
-    message: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,29 +39,35 @@ class Flows:
     """Why they could not be counted."""
 
 
-def traffic_lines(layout: Participants, traffic: Traffic) -> Iterator[Line]:
+def traffic_lines(layout: Participants, traffic: Traffic) -> Iterator[CheckLine]:
     """Yield a line for each check of traffic, or only one if the pods did not run."""
     if traffic.problem:
-        yield Line(Check.PODS, Outcome.FAILED, f"{traffic.problem} See `dpu-operator explain {quoted(layout.host)}`.")
+        yield CheckLine(
+            Check.PODS, CheckResult.FAILED, f"{traffic.problem} See `dpu-operator explain {quoted(layout.host)}`."
+        )
         return
-    yield Line(Check.PODS, Outcome.OK, f"Pods on {layout.host} start and get an address.")
+    yield CheckLine(Check.PODS, CheckResult.OK, f"Pods on {layout.host} start and get an address.")
     failed = {check for check, result in traffic.results.items() if "error" in result}
     for check, path in _paths(layout).items():
         result = traffic.results.get(check)
         if check is Check.NODE_PORT and traffic.node_port_problem:
-            yield Line(check, Outcome.WARNING, f"Not tested. {traffic.node_port_problem}")
+            yield CheckLine(check, CheckResult.WARNING, f"Not tested. {traffic.node_port_problem}")
         elif result is None:
-            yield Line(check, Outcome.SKIPPED, traffic.other_host_problem or "No other host is served by its DPU.")
+            yield CheckLine(
+                check, CheckResult.SKIPPED, traffic.other_host_problem or "No other host is served by its DPU."
+            )
         elif result.get("tested") == 0:
-            yield Line(check, Outcome.SKIPPED, f"No existing Service has a NodePort that works at {layout.worker}.")
+            yield CheckLine(
+                check, CheckResult.SKIPPED, f"No existing Service has a NodePort that works at {layout.worker}."
+            )
         elif check not in failed:
             size = f", with packets of {result['mtu']} bytes" if "mtu" in result else ""
-            yield Line(check, Outcome.OK, f"{path}{size}.")
+            yield CheckLine(check, CheckResult.OK, f"{path}{size}.")
         elif check in _NEED_THE_WORKER and Check.WORKER in failed:
-            yield Line(check, Outcome.FAILED, f"{path}: {result['error']}. Fix the check `worker` first.")
+            yield CheckLine(check, CheckResult.FAILED, f"{path}: {result['error']}. Fix the check `worker` first.")
         else:
             causes = _policy_advice(check, result, traffic) + _cause(check, result, layout, traffic)
-            yield Line(check, Outcome.FAILED, f"{path}: {result['error']}. {causes}")
+            yield CheckLine(check, CheckResult.FAILED, f"{path}: {result['error']}. {causes}")
 
 
 def _policy_advice(check: Check, result: Obj, traffic: Traffic) -> str:
@@ -136,14 +124,14 @@ def _cause(check: Check, result: Obj, layout: Participants, traffic: Traffic) ->
     )
 
 
-def offload_line(flows: Flows, *, enabled: bool) -> Line:
+def offload_line(flows: Flows, *, enabled: bool) -> CheckLine:
     """Describe the flows. Traffic that is not offloaded still passes, so that is only a warning."""
     if not enabled:
-        return Line(Check.OFFLOAD, Outcome.SKIPPED, "spec.hostConfig.hardwareOffload is Disabled.")
+        return CheckLine(Check.OFFLOAD, CheckResult.SKIPPED, "spec.hostConfig.hardwareOffload is Disabled.")
     if flows.problem or not flows.total:
-        return Line(Check.OFFLOAD, Outcome.UNKNOWN, flows.problem or "The DPU has no flows of the pod.")
+        return CheckLine(Check.OFFLOAD, CheckResult.UNKNOWN, flows.problem or "The DPU has no flows of the pod.")
     count = f"The DPU has offloaded {flows.offloaded} of the pod's {counted(flows.total, 'flow')}."
     if flows.offloaded:
-        return Line(Check.OFFLOAD, Outcome.OK, count)
+        return CheckLine(Check.OFFLOAD, CheckResult.OK, count)
     advice = "Its ARM cores forward this traffic. Run `dpu-agent status` on the DPU."
-    return Line(Check.OFFLOAD, Outcome.WARNING, f"{count} {advice}")
+    return CheckLine(Check.OFFLOAD, CheckResult.WARNING, f"{count} {advice}")

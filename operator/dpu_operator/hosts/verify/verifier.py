@@ -5,9 +5,10 @@ from collections.abc import Mapping
 
 from dpu_operator.hosts.plan.mapped import find_hosts
 from dpu_operator.hosts.verify import diagnosis, offload, plan, traffic
-from dpu_operator.hosts.verify.diagnosis import Flows, Line
+from dpu_operator.hosts.verify.diagnosis import Flows
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.model.checks import CheckLine
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import POD
@@ -29,7 +30,7 @@ class Verifier:
     timeout: float = plan.START_SECONDS
     labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
-    async def verify(self, host: str) -> list[Line]:
+    async def verify(self, host: str) -> list[CheckLine]:
         """Send the traffic, and return one line per check.
 
         Raises:
@@ -45,7 +46,7 @@ class Verifier:
                     return lines
                 return [*lines, await self._offload(self.infra_client, host, Ref(POD, space, plan.HOST_SERVER))]
 
-    async def _offload(self, infra: Cluster, host: str, server: Ref) -> Line:
+    async def _offload(self, infra: Cluster, host: str, server: Ref) -> CheckLine:
         enabled = HostConfig.from_spec(self.infra.spec["hostConfig"]).hardware_offload is Offload.ENABLED
         dpu = next((name_of(each.dpu) for each in find_hosts(self.infra, self.tenant)[0] if each.name == host), "")
         flows = Flows(problem=f"No DPU of this OVNKubeConfig is mapped to {host}.")

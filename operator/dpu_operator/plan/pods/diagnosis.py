@@ -5,19 +5,11 @@ from dataclasses import dataclass, field
 
 from dpu_operator.model.fields import map_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.planned import Problem
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.host_label import POOL_LABEL, hosts_command
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR, Symptom
 from dpu_shared.node_report import REACHED, NodeReport
-
-
-@dataclass(frozen=True, slots=True)
-class Finding:
-    """A diagnosis. `what` and `remedy` are message fragments without a final period."""
-
-    reason: Reason
-    what: str
-    remedy: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +36,7 @@ def _host_ovs_hint(host: str) -> str:
     )
 
 
-def diagnose(symptom: Symptom, words: str, served: ServedHost, *, often: bool) -> Finding | None:
+def diagnose(symptom: Symptom, words: str, served: ServedHost, *, often: bool) -> Problem | None:
     """Diagnose a known ovnkube error on one DPU. Return None if its cause is gone and the next start will get further.
 
     `words` is the matching log line, and `served` describes the DPU and its host. `often` means that the container has
@@ -57,8 +49,8 @@ def diagnose(symptom: Symptom, words: str, served: ServedHost, *, often: bool) -
     what, remedy = describe(symptom, served)
     if symptom.reason == Reason.OVN_KUBE_FAILING:
         what = f"{what} ({words})"
-        return Finding(Reason.OVN_KUBE_FAILING if often else Reason.SOME_PODS_NOT_READY, what, remedy)
-    return Finding(symptom.reason, what, remedy)
+        return Problem(Reason.OVN_KUBE_FAILING if often else Reason.SOME_PODS_NOT_READY, what, remedy)
+    return Problem(symptom.reason, what, remedy)
 
 
 def describe(symptom: Symptom, served: ServedHost) -> tuple[str, str]:

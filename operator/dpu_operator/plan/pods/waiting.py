@@ -11,13 +11,14 @@ from dataclasses import dataclass
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, parse_time, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import override_variables
 from dpu_operator.plan.pods import crashes, serving, underlay
-from dpu_operator.plan.pods.diagnosis import Finding, ServedHost, describe, diagnose
+from dpu_operator.plan.pods.diagnosis import ServedHost, describe, diagnose
 from dpu_operator.plan.pods.symptoms import (
     DPU_HOST_ADDR,
     MGMT_PORT,
@@ -131,7 +132,7 @@ def waits(
             underlay.report_of(node),
             override_variables(infra.env_overrides.object, dpu),
         )
-        finding: Finding | None
+        finding: Problem | None
         if ready:
             finding = _diagnose_recovering(pod, served) if name_of(pod) in recovering else None
             available = serving.available_at(daemon_set, pod) if name_of(pod) in tried and not before else None
@@ -149,7 +150,7 @@ def waits(
                 dpu or name_of(pod),
                 finding.reason,
                 finding.what + serving.describe_expired_lease(tenant.leases.get(target), target, infra.now),
-                finding.remedy,
+                finding.hint,
                 current=name_of(pod) in current,
                 late=late,
                 before=before,
@@ -212,30 +213,30 @@ def _restarts_often(pod: Obj) -> bool:
     return any(crashes.restarts(each) >= crashes.FEW_RESTARTS for each in list_at(pod, "status", "containerStatuses"))
 
 
-def _diagnose_recovering(pod: Obj, served: ServedHost) -> Finding | None:
+def _diagnose_recovering(pod: Obj, served: ServedHost) -> Problem | None:
     """Return the last failure of a pod that has just become ready again. `served` describes its DPU and host."""
     for container in list_at(pod, "status", "containerStatuses"):
         finding = _diagnose_container(pod, {**container, "ready": False}, served)
         if finding is not None and finding.reason == Reason.OVN_KUBE_FAILING:
-            return Finding(
+            return Problem(
                 Reason.OVN_KUBE_FAILING,
                 f"{finding.what}; it has just become ready again, which may not last",
-                finding.remedy,
+                finding.hint,
             )
     return None
 
 
-def _diagnose_host(pod: Obj, served: ServedHost, tenant: TenantCluster, now: dt.datetime) -> Finding | None:
+def _diagnose_host(pod: Obj, served: ServedHost, tenant: TenantCluster, now: dt.datetime) -> Problem | None:
     """Return why the host that `served` describes has no network although its DPU's pod is available, or None."""
     target = served.host
     if tenant.link.state is not LinkState.UP:
         what = f"its pod is ready, but the state of its host {target} is unknown because the tenant is unreachable"
-        return Finding(Reason.WAITING_FOR_HOST, what, "See the condition TenantClusterApiServerUnreachable")
+        return Problem(Reason.WAITING_FOR_HOST, what, "See the condition TenantClusterApiServerUnreachable")
     what = serving.host_trouble(pod, target, served.tenant_node, tenant.leases.get(target), now)
     if not what:
         return None
     remedy = f"See `oc describe node {quoted(target)}` in the tenant, and the log of ovnkube on that DPU"
-    return Finding(Reason.WAITING_FOR_HOST, what, remedy)
+    return Problem(Reason.WAITING_FOR_HOST, what, remedy)
 
 
 def wanted_leases(infra: InfraCluster, mapped: Mapping[str, str], daemon_set: Obj | None = None) -> tuple[str, ...]:
@@ -286,21 +287,21 @@ def _since(pod: Obj, now: dt.datetime) -> dt.datetime:
 
 def _diagnose_pod(
     pod: Obj, node: Obj | None, served: ServedHost, topology: Topology | None, *, mtu: underlay.Mtu | None
-) -> Finding:
+) -> Problem:
     """Find out why a DPU's pod is not ready, from its status, ovnkube's log, and the DPU and host in `served`."""
     if node is not None and not is_ready(node):
         why = text_at(condition(node, "Ready"), "message").rstrip(". ")
         what = f"its node is not Ready{f' ({shortened(why)})' if why else ''}"
-        return Finding(Reason.DPU_AWAY, what, "Bring the DPU back, or take it out of the pool")
+        return Problem(Reason.DPU_AWAY, what, "Bring the DPU back, or take it out of the pool")
     scheduled = condition(pod, "PodScheduled")
     if text_at(scheduled, "status") == "False":
         what = f"its pod cannot be scheduled ({shortened(text_at(scheduled, 'message'))})"
-        return Finding(Reason.OVN_KUBE_FAILING, what, "See `oc describe pod`")
+        return Problem(Reason.OVN_KUBE_FAILING, what, "See `oc describe pod`")
     report = served.report
     if report and (problem := underlay.mtu_problem(report, mtu)):
-        return Finding(Reason.OVN_KUBE_FAILING, *problem)
+        return Problem(Reason.OVN_KUBE_FAILING, *problem)
     if report and (problem := underlay.api_access_problem(report)):
-        return Finding(Reason.SOME_PODS_NOT_READY, *problem)
+        return Problem(Reason.SOME_PODS_NOT_READY, *problem)
     init, main = list_at(pod, "status", "initContainerStatuses"), list_at(pod, "status", "containerStatuses")
     for container in (*init, *sorted(main, key=lambda c: dig(c, "name") not in _OVNKUBE)):
         finding = _diagnose_container(pod, container, served)
@@ -308,21 +309,21 @@ def _diagnose_pod(
             return finding
     if init and map_at(init[0], "state", "waiting") and not dig(init[0], "restartCount"):
         describe = f"oc describe pod -n {quoted(text_at(pod, 'metadata', 'namespace'))} {quoted(name_of(pod))}"
-        return Finding(Reason.SOME_PODS_NOT_READY, "its pod has not been started", f"See its Events: `{describe}`")
+        return Problem(Reason.SOME_PODS_NOT_READY, "its pod has not been started", f"See its Events: `{describe}`")
     waiting_in = next((text_at(c, "name") for c in init if dig(c, "state", "terminated", "exitCode") != 0), "")
     if waiting_in:
         return _diagnose_init(waiting_in, node, served.host)
     return _diagnose_annotations(served, topology) or _describe_unready(main, served.tenant_node)
 
 
-def _diagnose_container(pod: Obj, container: Obj, served: ServedHost) -> Finding | None:
+def _diagnose_container(pod: Obj, container: Obj, served: ServedHost) -> Problem | None:
     """Return the problem that the container's status shows, or None. `served` describes its DPU and host."""
     name, waiting = text_at(container, "name"), map_at(container, "state", "waiting")
     kubelet_reason = text_at(waiting, "reason")
     if kubelet_reason in _FAILURES:
         words = shortened(text_at(waiting, "message"))
         what = f"container {name} can't start ({kubelet_reason}{f': {words}' if words else ''})"
-        return Finding(
+        return Problem(
             Reason.OVN_KUBE_FAILING,
             what,
             "Correct spec.ovnKubeImage or the pull secret" if "Image" in kubelet_reason else "See `oc describe pod`",
@@ -336,34 +337,34 @@ def _diagnose_container(pod: Obj, container: Obj, served: ServedHost) -> Finding
         return diagnose(output.symptom, output.words, served, often=often)
     words = f"container {name} exited with code {ended['exitCode']}{f': {output.words}' if output.words else ''}"
     if often:
-        return Finding(Reason.OVN_KUBE_FAILING, words, f"See `oc logs --previous` of its container {name}")
-    return Finding(Reason.SOME_PODS_NOT_READY, f"{words}, and is restarting", "See `oc describe pod`")
+        return Problem(Reason.OVN_KUBE_FAILING, words, f"See `oc logs --previous` of its container {name}")
+    return Problem(Reason.SOME_PODS_NOT_READY, f"{words}, and is restarting", "See `oc describe pod`")
 
 
-def _diagnose_init(name: str, node: Obj | None, target: str) -> Finding:
+def _diagnose_init(name: str, node: Obj | None, target: str) -> Problem:
     if name == "wait-for-mapping":
         if target:
             what = f"its pod is about to learn that it serves {target}, which takes up to a minute"
-            return Finding(Reason.SOME_PODS_NOT_READY, what, "See the log of its container wait-for-mapping")
-        return Finding(Reason.WAITING_FOR_MAPPING, "it has no tenant node", "See the condition NodesMapped")
+            return Problem(Reason.SOME_PODS_NOT_READY, what, "See the log of its container wait-for-mapping")
+        return Problem(Reason.WAITING_FOR_MAPPING, "it has no tenant node", "See the condition NodesMapped")
     if name == "wait-for-agent":
         report = report_on(node)
         if report is None:
             what = "its dpu-agent has not reported, and ovnkube starts only when that is ready"
-            return Finding(Reason.WAITING_FOR_AGENT, what, "Check that dpu-agent runs on that DPU")
+            return Problem(Reason.WAITING_FOR_AGENT, what, "Check that dpu-agent runs on that DPU")
         if report.can_serve:
             what = "its dpu-agent reports that the DPU can serve, but the pod has not seen that yet"
-            return Finding(Reason.WAITING_FOR_AGENT, what, "See the log of its container wait-for-agent")
+            return Problem(Reason.WAITING_FOR_AGENT, what, "See the log of its container wait-for-agent")
         output = report.message.rstrip(". ") or "it gives no message"
-        return Finding(
+        return Problem(
             Reason.WAITING_FOR_AGENT,
             f"its dpu-agent is {report.state}: {shortened(output)}",
             "See `dpu-agent status` on that DPU",
         )
-    return Finding(Reason.SOME_PODS_NOT_READY, f"its pod is in init container {name}", "See that container's log")
+    return Problem(Reason.SOME_PODS_NOT_READY, f"its pod is in init container {name}", "See that container's log")
 
 
-def _diagnose_annotations(served: ServedHost, topology: Topology | None) -> Finding | None:
+def _diagnose_annotations(served: ServedHost, topology: Topology | None) -> Problem | None:
     """Return a diagnosis for the first annotation that ovnkube needs and the DPU's tenant node lacks, or None."""
     if served.tenant_node is None:
         return None
@@ -372,11 +373,11 @@ def _diagnose_annotations(served: ServedHost, topology: Topology | None) -> Find
         needed += [(MGMT_PORT, NO_MGMT_PORT), (DPU_HOST_ADDR, NO_HOST_ADDR)]
     for annotation, symptom in needed:
         if annotation not in served.annotations:
-            return Finding(symptom.reason, *describe(symptom, served))
+            return Problem(symptom.reason, *describe(symptom, served))
     return None
 
 
-def _describe_unready(containers: list[Obj], tenant_node: Obj | None) -> Finding:
+def _describe_unready(containers: list[Obj], tenant_node: Obj | None) -> Problem:
     names = [text_at(c, "name") for c in containers if dig(c, "ready") is not True]
     which = listed(names) or "its pod"
     what = f"{which} {'are' if len(names) > 1 else 'is'} not ready yet"
@@ -386,4 +387,4 @@ def _describe_unready(containers: list[Obj], tenant_node: Obj | None) -> Finding
             what += ", and ovnkube has not published its tunnel address yet"
         elif _GATEWAY not in annotations:
             what += ", and ovnkube has not set up its gateway yet"
-    return Finding(Reason.SOME_PODS_NOT_READY, what, "See `oc describe pod` and the containers' logs")
+    return Problem(Reason.SOME_PODS_NOT_READY, what, "See `oc describe pod` and the containers' logs")

@@ -1,6 +1,7 @@
 """The lines of `check -f` about the network features that the tenant uses."""
 
-from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite, dpu_mapping
+from dpu_operator.commands.check.plan.prerequisites import dpu_mapping, tenant_line
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.prose import counted
 from dpu_operator.plan.delivery import pool_state
@@ -11,40 +12,37 @@ from dpu_operator.plan.tenant.topology import Minor, detect, minor_of
 _NO_RELEASE = "This is checked once the tenant's release is known."
 
 
-def feature_lines(infra: InfraCluster, tenant: TenantCluster) -> list[Prerequisite]:
+def feature_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
     """Return a summary, and a line for each feature in use. Only a feature that breaks hosts fails the check."""
     minor = detect(tenant).minor
     if minor is None:
-        return [Prerequisite("tenant", "features", CheckState.UNKNOWN, _NO_RELEASE)]
+        return [tenant_line("features", CheckResult.UNKNOWN, _NO_RELEASE)]
     found = _features(infra, tenant, minor)
     summary = f"The tenant uses {counted(len(found.used), 'network feature')} that DPUs affect."
-    state = CheckState.UNKNOWN if found.unchecked else CheckState.OK
+    state = CheckResult.UNKNOWN if found.unchecked else CheckResult.OK
     return [
-        Prerequisite("tenant", "features", state, found.unchecked_message or summary),
+        tenant_line("features", state, found.unchecked_message or summary),
         *(
-            Prerequisite(
-                "tenant", each.feature.name, CheckState.MISSING if each.breaks else CheckState.OK, each.message
-            )
+            tenant_line(each.feature.name, CheckResult.MISSING if each.breaks else CheckResult.OK, each.message)
             for each in found.used
         ),
     ]
 
 
-def change_line(infra: InfraCluster, tenant: TenantCluster, release: str) -> Prerequisite:
+def change_line(infra: InfraCluster, tenant: TenantCluster, release: str) -> CheckLine:
     """Report the features in use whose support differs in the target release."""
     minor, target = detect(tenant).minor, minor_of(release)
     if minor is None or target is None:
-        return Prerequisite("tenant", "changes", CheckState.UNKNOWN, _NO_RELEASE)
+        return tenant_line("changes", CheckResult.UNKNOWN, _NO_RELEASE)
     after = _features(infra, tenant, target)
     changed = [each for each in after.used if each.support != each.feature.at(minor)]
     parts = [f"With {release}: {each.message}" for each in changed]
     if after.unchecked:
         parts.append(after.unchecked_message)
-    state = CheckState.UNKNOWN if after.unchecked else CheckState.OK
-    return Prerequisite(
-        "tenant",
+    state = CheckResult.UNKNOWN if after.unchecked else CheckResult.OK
+    return tenant_line(
         "changes",
-        CheckState.MISSING if any(each.breaks for each in changed) else state,
+        CheckResult.MISSING if any(each.breaks for each in changed) else state,
         " ".join(parts) or f"Nothing changes with {release} for the network features in use.",
     )
 

@@ -4,7 +4,7 @@ import dataclasses
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.commands.check.plan.prerequisites import CheckState
+from dpu_operator.model.checks import CheckResult
 from dpu_operator.model.clusters import InfraCluster, Seen, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.image_references import Lookup, LookupNeeded
@@ -36,7 +36,7 @@ def lookups_needed(
 
 def next_image(
     infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str, *, unread: Sequence[str] = ()
-) -> tuple[CheckState, str]:
+) -> tuple[CheckResult, str]:
     """Check that the DPUs will have an image of a release. The message names its source, or how to provide one.
 
     Args:
@@ -53,40 +53,40 @@ def next_image(
     if prediction.choice is None:
         failed = next(iter(results.values()), None)
         state, what = (
-            CheckState.OK,
+            CheckResult.OK,
             f"The tenant's own images also support the DPUs' architecture.{_local_failure(failed)}",
         )
     elif override:
         target = release if minor_of(release) != detection.minor else ""
         state, what = _overridden(override, results.get(override[0]), prediction.choice, target)
-        what += "" if state is CheckState.OK else f" When the upgrade starts, clear it or set it for {release}."
+        what += "" if state is CheckResult.OK else f" When the upgrade starts, clear it or set it for {release}."
     elif prediction.choice.image and prediction.choice.matched:
         state, what = _found(infra, prediction, results.get(prediction.choice.image), release)
     elif prediction.choice.reason is Reason.IMAGE_NOT_ALLOWED:
-        state, what = CheckState.MISSING, prediction.choice.message
+        state, what = CheckResult.MISSING, prediction.choice.message
     else:
         state, what = _not_found(infra, prediction.choice, results, release)
     if not unread or not results:
         return state, what
     # With those settings, the operator may find an image that this command did not.
-    state = CheckState.UNKNOWN if state is CheckState.MISSING else state
+    state = CheckResult.UNKNOWN if state is CheckResult.MISSING else state
     return state, f"{what} The operator may get another result, because {', and '.join(unread)}."
 
 
 def _not_found(
     infra: InfraCluster, choice: ImageChoice, results: Mapping[str, Lookup], release: str
-) -> tuple[CheckState, str]:
+) -> tuple[CheckResult, str]:
     """Explain why no image was found, and how to provide one."""
     have = text_at(infra.infra_ovnkube.object, "metadata", "annotations", VERSION_ANNOTATION)
     infra_has, remedy = f"Infra has release {have or 'of its own'}", _remedy(infra, have, release)
     if not results:
         what = f"{infra_has}, so the operator will search registries for {release}."
-        return CheckState.UNKNOWN, f"{what} To be sure, {remedy}."
+        return CheckResult.UNKNOWN, f"{what} To be sure, {remedy}."
     if failed := next((lookup for lookup in results.values() if lookup.unavailable), None):
         what = f"{infra_has}, and whether a registry has {release} for the DPUs is not known."
-        return CheckState.UNKNOWN, f"{what}{_local_failure(failed)} To be sure, {remedy}."
+        return CheckResult.UNKNOWN, f"{what}{_local_failure(failed)} To be sure, {remedy}."
     problems = [lookup.problem for lookup in results.values() if lookup.problem] or [choice.what]
-    return CheckState.MISSING, (
+    return CheckResult.MISSING, (
         f"{infra_has}, and no registry has {release} for the DPUs, so they would keep their current release. "
         f"To fix that, {remedy}, or set spec.ovnKubeImage to an image of {release}. "
         f"Looked up {_first_and_count(list(results))}: {' '.join(dict.fromkeys(problems))}"
@@ -135,7 +135,7 @@ def _override(infra: InfraCluster) -> tuple[str, str] | None:
 
 def _overridden(
     override: tuple[str, str], lookup: Lookup | None, choice: ImageChoice, release: str
-) -> tuple[CheckState, str]:
+) -> tuple[CheckResult, str]:
     """Check an image that an administrator has set. It is rejected if its labels name another minor release.
 
     Args:
@@ -148,18 +148,20 @@ def _overridden(
     image, where = override
     if release and lookup is not None:
         if lookup.unavailable:
-            return CheckState.UNKNOWN, f"{where} names {image}, and its release is not known.{_local_failure(lookup)}"
+            return CheckResult.UNKNOWN, f"{where} names {image}, and its release is not known.{_local_failure(lookup)}"
         if choice.matched and minor_of(f"{lookup.version}.0") == minor_of(release):
             what = f"The DPUs will get {choice.image}, which is set in {where} and has release {lookup.version}."
-            return CheckState.OK, what
-    return CheckState.MISSING, f"{where} is set to {image}, so the DPUs would keep that image."
+            return CheckResult.OK, what
+    return CheckResult.MISSING, f"{where} is set to {image}, so the DPUs would keep that image."
 
 
-def _found(infra: InfraCluster, prediction: _Prediction, lookup: Lookup | None, release: str) -> tuple[CheckState, str]:
+def _found(
+    infra: InfraCluster, prediction: _Prediction, lookup: Lookup | None, release: str
+) -> tuple[CheckResult, str]:
     """Describe the chosen image, and check that the DPUs can pull it if it was looked up."""
     image, source = (prediction.choice.image, prediction.choice.source) if prediction.choice else ("", "")
     if image == ovnkube_image(infra.live.get(daemon_set_ref(infra.namespace))):
-        return CheckState.OK, f"The DPUs run {image} already, which has release {release}."
+        return CheckResult.OK, f"The DPUs run {image} already, which has release {release}."
     place = next((need.reference for need in reversed(prediction.needed) if need.release), "")
     origin = {
         "infra": f"from infra, which has release {release}",
@@ -168,10 +170,10 @@ def _found(infra: InfraCluster, prediction: _Prediction, lookup: Lookup | None, 
     }.get(source, "which an administrator has set")
     what = f"The DPUs will get {image}, {origin}."
     if lookup is None or not lookup.problem:
-        return CheckState.OK, what
+        return CheckResult.OK, what
     if lookup.unavailable:
-        return CheckState.UNKNOWN, f"{what} Whether they can pull it is not known.{_local_failure(lookup)}"
-    return CheckState.MISSING, f"{what} They can't pull it: {lookup.problem} Mirror the images of that release, too."
+        return CheckResult.UNKNOWN, f"{what} Whether they can pull it is not known.{_local_failure(lookup)}"
+    return CheckResult.MISSING, f"{what} They can't pull it: {lookup.problem} Mirror the images of that release, too."
 
 
 def _local_failure(lookup: Lookup | None) -> str:

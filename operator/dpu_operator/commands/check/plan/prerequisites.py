@@ -1,9 +1,9 @@
 """The prerequisites of both clusters, one line each. They reuse the checks of the operator's conditions."""
 
-import enum
+import functools
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import DrainPermissions, InfraCluster, RequiredPermissions, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
@@ -29,28 +29,15 @@ from dpu_operator.plan.pods import admission, rollout, underlay
 from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.topology import Detection, detect
 
-
-class CheckState(enum.StrEnum):
-    """Whether a prerequisite is met."""
-
-    OK = "ok"
-    MISSING = "missing"
-    UNKNOWN = "unknown"
-    """It could not be checked."""
+infra_line = functools.partial(CheckLine, cluster="infra")
+tenant_line = functools.partial(CheckLine, cluster="tenant")
 
 
-@dataclass(frozen=True, slots=True)
-class Prerequisite:
-    """The result of one check. `message` describes what was found or, for a problem, what to do."""
-
-    cluster: str
-    """`infra` or `tenant`."""
-    name: str
-    state: CheckState
-    message: str
+def as_json(line: CheckLine) -> dict[str, str]:
+    return {"cluster": line.cluster, "name": line.name, "state": line.result, "message": line.message}
 
 
-def infra_lines(infra: InfraCluster, installed: Installed) -> list[Prerequisite]:
+def infra_lines(infra: InfraCluster, installed: Installed) -> list[CheckLine]:
     """Check the prerequisites in the infra cluster."""
     results = [("pool", *_pool(infra)), ("DPUs", *_dpus(infra)), ("namespace", *_namespace(infra))]
     results += [
@@ -59,18 +46,20 @@ def infra_lines(infra: InfraCluster, installed: Installed) -> list[Prerequisite]
         ("pull secret", *_pull_secret(infra, installed)),
         ("resource", *_resource(installed)),
     ]
-    return [Prerequisite("infra", *each) for each in results]
+    return [infra_line(*each) for each in results]
 
 
-def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[Prerequisite]:
+def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
     """Check the tenant's release, the DPUs' hosts, the image for the DPUs, and the MTU."""
     detection = detect(tenant)
     members = pool_state.members(infra.pool.object, infra.nodes)
-    release = CheckState.OK if detection.supported else CheckState.MISSING if detection.settled else CheckState.UNKNOWN
+    release = (
+        CheckResult.OK if detection.supported else CheckResult.MISSING if detection.settled else CheckResult.UNKNOWN
+    )
     return [
-        Prerequisite("tenant", "release", release, detection.message),
-        Prerequisite("tenant", "hosts", *_hosts(infra, tenant, members, dpu_mapping(infra, tenant, members))),
-        Prerequisite("tenant", "image", *_image(infra, tenant, detection, members)),
+        tenant_line("release", release, detection.message),
+        tenant_line("hosts", *_hosts(infra, tenant, members, dpu_mapping(infra, tenant, members))),
+        tenant_line("image", *_image(infra, tenant, detection, members)),
         *_mtu(members, tenant),
     ]
 
@@ -83,30 +72,30 @@ def dpu_mapping(infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, 
 
 def _image(
     infra: InfraCluster, tenant: TenantCluster, detection: Detection, members: tuple[Obj, ...]
-) -> tuple[CheckState, str]:
+) -> tuple[CheckResult, str]:
     """Check that the DPUs run an image of the tenant's release, or that one is known."""
     running = infra.live.get(daemon_set_ref(infra.namespace))
     following = rollout.follow(tenant, detection, rollout.running_release(running))
     if following.hold is not None:
-        return CheckState.OK, following.hold.message
+        return CheckResult.OK, following.hold.message
     image = choose(infra, tenant, detection, members)
     if image.image and image.matched:
-        return CheckState.OK, f"{image.image} has the tenant's release."
-    return CheckState.UNKNOWN, f"{image.message} The operator also searches registries."
+        return CheckResult.OK, f"{image.image} has the tenant's release."
+    return CheckResult.UNKNOWN, f"{image.message} The operator also searches registries."
 
 
 def _hosts(
     infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...], mapping: NodeMapping
-) -> tuple[CheckState, str]:
+) -> tuple[CheckResult, str]:
     """Check that each DPU has a host. The hosts' label is not required, because the hand-over adds it later."""
     if mapping.entries and not mapping.unknown and not ordinary_workers(tenant, set(mapping.tenant_nodes.values())):
-        return CheckState.MISSING, (
+        return CheckResult.MISSING, (
             "Each node of the tenant would be the host of a DPU, where the tenant's own pods, such as DNS and routers, "
             "can't run. Add at least one worker without a DPU, preferably two."
         )
     if {problem.reason for problem in mapping.problems.values()} == {Reason.TENANT_NODE_NOT_LABELLED}:
         every = "The DPU has" if len(members) == 1 else f"All {len(members)} DPUs have"
-        return CheckState.OK, f"{every} a host. Hand each host over once its DPU is configured."
+        return CheckResult.OK, f"{every} a host. Hand each host over once its DPU is configured."
     facts = {dpu: as_fact(problem) for dpu, problem in (*mapping.changing.items(), *mapping.problems.items())}
     found = nodes_mapped.condition(infra, facts, mapping, Desired())
     return _state(found), found.message
@@ -120,50 +109,44 @@ def required_permissions(infra: InfraCluster, tenant: TenantCluster) -> Required
     )
 
 
-def dpu_access(infra: InfraCluster, tenant: TenantCluster) -> Prerequisite:
+def dpu_access(infra: InfraCluster, tenant: TenantCluster) -> CheckLine:
     """Check the DPUs' kubeconfig with the same rules as the condition TenantCredentialsValid."""
     identity = node_identity.find(tenant, detect(tenant))
     valid = tenant_credentials_valid.condition(infra, tenant, Desired(identity=identity))
     if valid.status is Truth.FALSE:
-        return Prerequisite("tenant", "DPU access", CheckState.MISSING, valid.message)
+        return tenant_line("DPU access", CheckResult.MISSING, valid.message)
     if infra.dpu_permissions.accepted is None:
-        return Prerequisite(
-            "tenant", "DPU access", CheckState.UNKNOWN, "The permissions that the DPUs need are not known yet."
-        )
+        return tenant_line("DPU access", CheckResult.UNKNOWN, "The permissions that the DPUs need are not known yet.")
     warning = f" {valid.message}" if valid.reason is Reason.CLUSTER_ADMINISTRATOR else ""
-    return Prerequisite(
-        "tenant", "DPU access", CheckState.OK, f"The DPUs' kubeconfig may do what ovnkube needs.{warning}"
-    )
+    return tenant_line("DPU access", CheckResult.OK, f"The DPUs' kubeconfig may do what ovnkube needs.{warning}")
 
 
-def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[Prerequisite]:
+def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[CheckLine]:
     """Check the permissions to drain hosts and to recreate pods, if the resource enables either."""
     settings = MaintenanceSettings.from_spec(infra.spec)
     if not (settings.drain_hosts or settings.recreate_pods):
         return []
     if permissions.missing is None:
-        return [Prerequisite("tenant", "drains", CheckState.UNKNOWN, "The operator's permissions can't be checked.")]
+        return [tenant_line("drains", CheckResult.UNKNOWN, "The operator's permissions can't be checked.")]
     if permissions.missing:
         message = (
             f"The kubeconfig may not {' or '.join(permissions.missing)}, so no host would be drained and no pod "
             "recreated. Apply the output of `dpu-operator tenant-rbac --maintenance`."
         )
-        return [Prerequisite("tenant", "drains", CheckState.MISSING, message)]
+        return [tenant_line("drains", CheckResult.MISSING, message)]
     if not settings.drain_hosts:
         return [
-            Prerequisite(
-                "tenant", "drains", CheckState.OK, "The operator may recreate pods after a reboot of their host's DPU."
-            )
+            tenant_line("drains", CheckResult.OK, "The operator may recreate pods after a reboot of their host's DPU.")
         ]
     members = pool_state.members(infra.pool.object, infra.nodes)
     if why := drain_gate_ready.never_drained(members):
-        return [Prerequisite("tenant", "drains", CheckState.MISSING, why)]
+        return [tenant_line("drains", CheckResult.MISSING, why)]
     note = drain_gate_ready.queue_note(infra, len(members), settings.max_unavailable)
     message = f"The operator may drain hosts before their DPUs go down. {note}".strip()
-    return [Prerequisite("tenant", "drains", CheckState.OK, message)]
+    return [tenant_line("drains", CheckResult.OK, message)]
 
 
-def _mtu(members: Sequence[Obj], tenant: TenantCluster) -> list[Prerequisite]:
+def _mtu(members: Sequence[Obj], tenant: TenantCluster) -> list[CheckLine]:
     """Check that the tenant's packets fit the MTU of each DPU whose agent has reported it."""
     mtu = underlay.tenant_mtu(tenant)
     reports = {name_of(node): report for node in members if (report := underlay.report_of(node)) and report.bridge_mtu}
@@ -171,99 +154,100 @@ def _mtu(members: Sequence[Obj], tenant: TenantCluster) -> list[Prerequisite]:
         return []
     for name, report in reports.items():
         if problem := underlay.mtu_problem(report, mtu):
-            return [Prerequisite("tenant", "MTU", CheckState.MISSING, f"{name}: {problem[0]}. {problem[1]}.")]
+            return [tenant_line("MTU", CheckResult.MISSING, f"{name}: {problem[0]}. {problem[1]}.")]
     return [
-        Prerequisite(
-            "tenant", "MTU", CheckState.OK, f"The tenant's packets need {mtu.needed}, and fit on {len(reports)} DPUs."
-        )
+        tenant_line("MTU", CheckResult.OK, f"The tenant's packets need {mtu.needed}, and fit on {len(reports)} DPUs.")
     ]
 
 
-def _state(condition: Condition) -> CheckState:
-    return {Truth.TRUE: CheckState.OK, Truth.FALSE: CheckState.MISSING, Truth.UNKNOWN: CheckState.UNKNOWN}[
+def _state(condition: Condition) -> CheckResult:
+    return {Truth.TRUE: CheckResult.OK, Truth.FALSE: CheckResult.MISSING, Truth.UNKNOWN: CheckResult.UNKNOWN}[
         condition.status
     ]
 
 
-def _pool(infra: InfraCluster) -> tuple[CheckState, str]:
+def _pool(infra: InfraCluster) -> tuple[CheckResult, str]:
     if rival := conflict_problem(infra):
-        return CheckState.MISSING, rival
+        return CheckResult.MISSING, rival
     if infra.delivery != MACHINE_CONFIG:
         none = "This cluster has no MachineConfigPools. Install the operator with hostConfiguration=DaemonSet."
         wrong = agent_daemonset.role_problem(infra)
-        return (CheckState.MISSING, wrong) if wrong else (CheckState.OK, none)
+        return (CheckResult.MISSING, wrong) if wrong else (CheckResult.OK, none)
     problem, pool = pool_problem(infra), infra.pool.object
     if problem is not None or pool is None:
-        return (_state(problem), problem.message) if problem else (CheckState.UNKNOWN, "The pool was not read.")
+        return (_state(problem), problem.message) if problem else (CheckResult.UNKNOWN, "The pool was not read.")
     name = f"MachineConfigPool {infra.spec['poolName']}"
     if stuck := not_rendered(pool) or not_built(pool):
-        return CheckState.MISSING, stuck.message
+        return CheckResult.MISSING, stuck.message
     if left_out := pool_state.left_out(infra, pool):
-        return CheckState.MISSING, left_out
+        return CheckResult.MISSING, left_out
     if pause := pool_state.paused(pool):
-        return CheckState.MISSING, f"{name} can be used, but {pause}"
+        return CheckResult.MISSING, f"{name} can be used, but {pause}"
     if uncounted := pool_state.uncounted(infra, pool):  # its nodes may have just been added
-        return CheckState.UNKNOWN, uncounted
-    return CheckState.OK, f"{name} selects the MachineConfigs of its own role and of role worker."
+        return CheckResult.UNKNOWN, uncounted
+    return CheckResult.OK, f"{name} selects the MachineConfigs of its own role and of role worker."
 
 
 _LABEL = "Label the DPUs' nodes to match its nodeSelector."
 
 
-def _dpus(infra: InfraCluster) -> tuple[CheckState, str]:
+def _dpus(infra: InfraCluster) -> tuple[CheckResult, str]:
     if infra.nodes_visibility is not Visibility.PRESENT or infra.pool.object is None:
-        return CheckState.UNKNOWN, "The DPUs can't be identified without the pool and permission to list nodes."
+        return CheckResult.UNKNOWN, "The DPUs can't be identified without the pool and permission to list nodes."
     members = pool_state.members(infra.pool.object, infra.nodes)
     for problem in mislabelled(infra.pool.object, infra.nodes):
-        return CheckState.MISSING, problem.message
+        return CheckResult.MISSING, problem.message
     outsider = next(outsiders(infra, {name_of(node) for node in members}), "")
     if not members:
         unselected = f"The pool has no machine. {outsider or _LABEL}"
-        return CheckState.MISSING, unselected if infra.delivery == MACHINE_CONFIG else agent_daemonset.no_machines(
+        return CheckResult.MISSING, unselected if infra.delivery == MACHINE_CONFIG else agent_daemonset.no_machines(
             infra
         )
     for problem in (*unlabelled(members), *shared_dpus(infra, members)):
-        return CheckState.MISSING, problem.message
+        return CheckResult.MISSING, problem.message
     if machine := pool_state.stuck_machine(infra, infra.pool.object):
-        return CheckState.MISSING, f"{machine} {pool_state.SEE_DAEMON}"
+        return CheckResult.MISSING, f"{machine} {pool_state.SEE_DAEMON}"
     are = "1 node is a DPU" if len(members) == 1 else f"{len(members)} nodes are DPUs"
     known = infra.infra_ovnkube.visibility in (Visibility.PRESENT, Visibility.ABSENT)
     alone = ", and infra's own ovnkube-node does not run there" if known else ""
-    return CheckState.OK, f"{are}{alone}. {outsider}".rstrip()
+    return CheckResult.OK, f"{are}{alone}. {outsider}".rstrip()
 
 
-def _namespace(infra: InfraCluster) -> tuple[CheckState, str]:
+def _namespace(infra: InfraCluster) -> tuple[CheckResult, str]:
     name = infra.namespace
     match infra.namespace_object.visibility:
         case Visibility.PRESENT:
             if refusal := admission.refusal(infra.namespace_object, name):
-                return CheckState.MISSING, refusal
+                return CheckResult.MISSING, refusal
             if undecided := admission.undecided(infra.namespace_object, name):
-                return CheckState.UNKNOWN, undecided
-            return CheckState.OK, f"Namespace {name} admits privileged pods."
+                return CheckResult.UNKNOWN, undecided
+            return CheckResult.OK, f"Namespace {name} admits privileged pods."
         case Visibility.ABSENT:
             return (
-                CheckState.MISSING,
+                CheckResult.MISSING,
                 f"Namespace {name} does not exist. Run `kubectl create namespace {quoted(name)}`.",
             )
-    return CheckState.UNKNOWN, f"Namespace {name} may not be read with this kubeconfig. Use an administrator's."
+    return CheckResult.UNKNOWN, f"Namespace {name} may not be read with this kubeconfig. Use an administrator's."
 
 
-def _operator(installed: Installed) -> tuple[CheckState, str]:
+def _operator(installed: Installed) -> tuple[CheckResult, str]:
     if installed.holder:
-        return CheckState.OK, f"It is running: {installed.holder}."
+        return CheckResult.OK, f"It is running: {installed.holder}."
     if installed.lease in (Visibility.PRESENT, Visibility.ABSENT):
-        return CheckState.MISSING, "No operator is running in this cluster. Install it, by OLM or by Helm."
-    return CheckState.UNKNOWN, "The Leases of kube-system may not be read with this kubeconfig. Use an administrator's."
+        return CheckResult.MISSING, "No operator is running in this cluster. Install it, by OLM or by Helm."
+    return (
+        CheckResult.UNKNOWN,
+        "The Leases of kube-system may not be read with this kubeconfig. Use an administrator's.",
+    )
 
 
-def _permissions(infra: InfraCluster, installed: Installed) -> tuple[CheckState, str]:
+def _permissions(infra: InfraCluster, installed: Installed) -> tuple[CheckResult, str]:
     refused, space = installed.may_not_read, infra.namespace
     if refused is None:
-        return CheckState.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
+        return CheckResult.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
     if not refused:
-        return CheckState.OK, f"The operator has its permissions in namespace {space}."
-    return CheckState.MISSING, (
+        return CheckResult.OK, f"The operator has its permissions in namespace {space}."
+    return CheckResult.MISSING, (
         f"The operator may not read {', '.join(refused)} in namespace {space}. Run "
         f"`kubectl create rolebinding {OPERATOR}-tenant "
         f"-n {quoted(space)} --clusterrole={OPERATOR}-tenant "
@@ -271,34 +255,34 @@ def _permissions(infra: InfraCluster, installed: Installed) -> tuple[CheckState,
     )
 
 
-def _pull_secret(infra: InfraCluster, installed: Installed) -> tuple[CheckState, str]:
+def _pull_secret(infra: InfraCluster, installed: Installed) -> tuple[CheckResult, str]:
     if infra.delivery != MACHINE_CONFIG:
-        return CheckState.OK, "This cluster has no pull secret, so the operator queries registries without a login."
+        return CheckResult.OK, "This cluster has no pull secret, so the operator queries registries without a login."
     if installed.may_pull is None:
-        return CheckState.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
+        return CheckResult.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
     if installed.may_pull:
-        return CheckState.OK, "The operator may use the pull secret to look up images."
-    return CheckState.MISSING, (
+        return CheckResult.OK, "The operator may use the pull secret to look up images."
+    return CheckResult.MISSING, (
         f"The operator may not read the pull secret to look up images. Run `kubectl create rolebinding {OPERATOR} "
         f"-n openshift-config --clusterrole={OPERATOR}-infra-config "
         f"--serviceaccount={quoted(installed.namespace)}:{OPERATOR}`."
     )
 
 
-def _resource(installed: Installed) -> tuple[CheckState, str]:
+def _resource(installed: Installed) -> tuple[CheckResult, str]:
     if installed.refusal is None:
         return (
-            CheckState.UNKNOWN,
+            CheckResult.UNKNOWN,
             "Validating the resource needs its namespace, and permission to create an OVNKubeConfig.",
         )
     if installed.refusal:
-        return CheckState.MISSING, (
+        return CheckResult.MISSING, (
             f"The API server rejects the OVNKubeConfig: {installed.refusal}. Correct it, or install the "
             "operator with its CRD."
         )
-    return CheckState.OK, "The API server accepts the OVNKubeConfig, and its CRD has every field of this version."
+    return CheckResult.OK, "The API server accepts the OVNKubeConfig, and its CRD has every field of this version."
 
 
-def is_complete(lines: Sequence[Prerequisite]) -> bool:
+def is_complete(lines: Sequence[CheckLine]) -> bool:
     """Return whether no prerequisite is known to be missing."""
-    return all(line.state is not CheckState.MISSING for line in lines)
+    return all(line.result is not CheckResult.MISSING for line in lines)

@@ -4,7 +4,8 @@ import functools
 from collections.abc import Iterable, Sequence
 
 from dpu_operator.commands.check.plan import next_image
-from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
+from dpu_operator.commands.check.plan.prerequisites import tenant_line
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import is_ready, name_of, text_at
 from dpu_operator.model.image_references import LookupNeeded
@@ -29,7 +30,7 @@ _LAST_CENTRAL = (4, 13)
 
 def upgrade_lines(
     infra: InfraCluster, tenant: TenantCluster, release: str, *, unread: Sequence[str] = ()
-) -> list[Prerequisite]:
+) -> list[CheckLine]:
     """Check that the DPUs can follow the tenant to a release, with which image, and how it affects the hosts.
 
     Args:
@@ -43,14 +44,11 @@ def upgrade_lines(
     members = pool_state.members(infra.pool.object, infra.nodes)
     if detection.topology is None or minor_of(detection.version) is None:
         unknown = "This is checked once the tenant's release is known."
-        return [
-            Prerequisite("tenant", name, CheckState.UNKNOWN, unknown)
-            for name in ("upgrade", "next image", "next hosts")
-        ]
+        return [tenant_line(name, CheckResult.UNKNOWN, unknown) for name in ("upgrade", "next image", "next hosts")]
     return [
-        Prerequisite("tenant", "upgrade", *_upgrade_path(infra, detection, tenant, release)),
-        Prerequisite("tenant", "next image", *_image(infra, tenant, detection, release, unread)),
-        Prerequisite("tenant", "next hosts", *_hosts(infra, members, release)),
+        tenant_line("upgrade", *_upgrade_path(infra, detection, tenant, release)),
+        tenant_line("next image", *_image(infra, tenant, detection, release, unread)),
+        tenant_line("next hosts", *_hosts(infra, members, release)),
     ]
 
 
@@ -64,30 +62,30 @@ def lookups_needed(infra: InfraCluster, tenant: TenantCluster, release: str) -> 
 
 def _image(
     infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str, unread: Sequence[str]
-) -> tuple[CheckState, str]:
+) -> tuple[CheckResult, str]:
     if not _serves(detection, minor_of(release) or (0, 0)):
-        return CheckState.UNKNOWN, "This is checked for a release in which DPUs can serve their hosts."
+        return CheckResult.UNKNOWN, "This is checked for a release in which DPUs can serve their hosts."
     return next_image.next_image(infra, tenant, detection, release, unread=unread)
 
 
 def _upgrade_path(
     infra: InfraCluster, detection: Detection, tenant: TenantCluster, release: str
-) -> tuple[CheckState, str]:
+) -> tuple[CheckResult, str]:
     """Check that a DPU can serve its host in the target release and in every release before it."""
     now = detection.version
     if now == release:
-        return CheckState.OK, f"The tenant has release {release} already."
+        return CheckResult.OK, f"The tenant has release {release} already."
     if blocked := [minor for minor in _minors(detection, release) if not _serves(detection, minor)]:
         which = _name(blocked[0]) if len(blocked) == 1 else f"{_name(blocked[0])} to {_name(blocked[-1])}"
         return (
-            CheckState.MISSING,
+            CheckResult.MISSING,
             f"On the way to {release} the hosts of the DPUs lose their network with {which}. {WITHOUT_LABEL}",
         )
     if is_newer(now, release):
         back = f"This is a downgrade from {now}: the tenant's control plane goes first, and the DPUs follow."
         same = minor_of(now) == minor_of(release)
         return (
-            CheckState.OK,
+            CheckResult.OK,
             back if same else f"{back} OpenShift does not support a downgrade to another minor release.",
         )
     releases = offered(tenant)
@@ -97,10 +95,10 @@ def _upgrade_path(
         between = " If the tenant goes through other minor releases, also run this check for each of them."
     if releases and release not in releases:
         return (
-            CheckState.OK,
+            CheckResult.OK,
             f"{verdict}, which the tenant's ClusterVersion does not offer now: see `oc adm upgrade`.{between}",
         )
-    return CheckState.OK, f"{verdict}, after their hosts.{between}"
+    return CheckResult.OK, f"{verdict}, after their hosts.{between}"
 
 
 def _between(infra: InfraCluster, releases: Iterable[str], minors: Sequence[Minor]) -> str:
@@ -140,19 +138,19 @@ def _name(minor: Minor) -> str:
     return f"{minor[0]}.{minor[1]}"
 
 
-def _hosts(infra: InfraCluster, members: Sequence[Obj], release: str) -> tuple[CheckState, str]:
+def _hosts(infra: InfraCluster, members: Sequence[Obj], release: str) -> tuple[CheckResult, str]:
     """Describe how the DPUs will be updated, or name one that is down and would miss the update."""
     live = infra.live.get(daemon_set_ref(infra.namespace))
     if live is not None and running_release(live) == release and not is_rolling(live):
-        return CheckState.OK, f"All DPUs run {release} already, and none restarts."
+        return CheckResult.OK, f"All DPUs run {release} already, and none restarts."
     down = [name_of(node) for node in members if not is_ready(node)]
     if down:
-        return CheckState.MISSING, (
+        return CheckResult.MISSING, (
             f"{down[0]} is not Ready. It can't be updated, and may delay the others by ten minutes. Repair it first."
         )
     at_once, unreadable = max_unavailable(infra.pool.object, len(members))
     then = f"then {at_once} at a time" if at_once > 1 else "then one after the other"
-    return CheckState.OK, (
+    return CheckResult.OK, (
         f"{len(members)} DPUs restart their ovnkube: one first, {then}, the next when the previous ones serve "
         f"their hosts. The rollout stops at the first DPU that fails. {unreadable}"
     ).rstrip()

@@ -7,10 +7,11 @@ from functools import cached_property
 from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan import workloads
 from dpu_operator.hosts.plan.checks import budgets
-from dpu_operator.hosts.plan.checks.result import Check, Finding, check, failed, unread, warning
+from dpu_operator.hosts.plan.checks.result import Finding, check, failed, unread, warning
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement.forecast import INPUTS, Harm, Risk, forecast
 from dpu_operator.hosts.plan.state import HostState
+from dpu_operator.model.checks import CheckLine
 from dpu_operator.model.fields import is_ready, list_at, text_at
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, Obj
 from dpu_operator.model.prose import counted, listed
@@ -34,7 +35,7 @@ class Placement:
         self.hosts, self.inventory = hosts, inventory
         self._seen, self._accepted = seen, accepted
 
-    def checks(self, host: HostState) -> list[Check]:
+    def checks(self, host: HostState) -> list[CheckLine]:
         # Missing input must not block a take-back, which may be the only way to repair the host.
         severity = failed if self._seen.infra else warning
         pods = workloads.workload_pods(host)

@@ -8,11 +8,12 @@ from dpu_operator.hosts.plan import machine_config, refusals, steps, take_back, 
 from dpu_operator.hosts.plan.changes import changes, unserved
 from dpu_operator.hosts.plan.checks import card, dpus, features, pools
 from dpu_operator.hosts.plan.checks.placement import Placement
-from dpu_operator.hosts.plan.checks.result import Check, Finding, Result, check, failed, pending, warning
+from dpu_operator.hosts.plan.checks.result import Finding, check, failed, pending, warning
 from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import MACHINE_CONFIG, MUTATING_POLICY, SRIOV_NODE_STATE
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.prose import listed
@@ -24,12 +25,12 @@ from dpu_operator.plan.tenant.topology import detect
 
 def before_hand_over(
     host: HostState, dpu: ServingDpu | None, plan: HostsPlan, readiness: Readiness, placement: Placement
-) -> list[Check]:
+) -> list[CheckLine]:
     """Check everything that can be known while the host still has its own network."""
     name, port, inventory = host.name, dict(plan.ports).get(host.name), placement.inventory
     tenant = (failed(obstacle.message) for obstacle in refusals.tenant_obstacles(host.side))
     basics = check("tenant", tenant, "The tenant supports hosts with DPUs.")
-    if basics[0].result is Result.OK:
+    if basics[0].result is CheckResult.OK:
         basics += check("preparation", preparation(host, dpu, plan), f"The tenant is prepared for {name}.")
     if dpu and name in HostsSettings.from_spec(dpu.infra.spec).take_back:
         listed = f"spec.hosts.takeBack of {dpu.infra.owner} lists {name}, so the operator would take it back."
@@ -59,11 +60,11 @@ def before_hand_over(
     ]
     if host.has_left_own_network:
         # Stopping now would only leave the host without any network.
-        found = [replace(each, result=Result.WARNING) for each in found if each.result is not Result.OK]
+        found = [replace(each, result=CheckResult.WARNING) for each in found if each.result is not CheckResult.OK]
     return basics + found
 
 
-def before_take_back(host: HostState, placement: Placement) -> list[Check]:
+def before_take_back(host: HostState, placement: Placement) -> list[CheckLine]:
     """Check everything that can be known before the host's labels change."""
     if problems := list(_is_dpu(host)):
         return check("node", problems, "")

@@ -6,7 +6,7 @@ import dataclasses
 import pytest
 
 from dpu_operator.commands.check.plan import prerequisites
-from dpu_operator.commands.check.plan.prerequisites import CheckState
+from dpu_operator.model.checks import CheckResult
 from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, Seen, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import DAEMON_SET
@@ -32,25 +32,25 @@ def lines(world, installed=HEALTHY):
 
 
 def test_every_line_is_ok_if_nothing_is_missing():
-    assert {line.state for line in lines(infra()).values()} == {CheckState.OK}
-    assert {line.state for line in prerequisites.tenant_lines(infra(), healthy().tenant)} == {CheckState.OK}
+    assert {line.result for line in lines(infra()).values()} == {CheckResult.OK}
+    assert {line.result for line in prerequisites.tenant_lines(infra(), healthy().tenant)} == {CheckResult.OK}
 
 
 @pytest.mark.parametrize(
     ("labels", "state"),
     [
-        ({admission.ENFORCE: "privileged"}, CheckState.OK),
-        ({admission.ENFORCE: "restricted", admission.SYNC: "true"}, CheckState.OK),
-        ({admission.SYNC: "true"}, CheckState.OK),
-        ({}, CheckState.UNKNOWN),
-        ({admission.ENFORCE: "restricted"}, CheckState.MISSING),
+        ({admission.ENFORCE: "privileged"}, CheckResult.OK),
+        ({admission.ENFORCE: "restricted", admission.SYNC: "true"}, CheckResult.OK),
+        ({admission.SYNC: "true"}, CheckResult.OK),
+        ({}, CheckResult.UNKNOWN),
+        ({admission.ENFORCE: "restricted"}, CheckResult.MISSING),
     ],
 )
 def test_pod_admission_is_read_from_namespace_labels(labels, state):
     space = {"metadata": {"name": NAMESPACE, "labels": labels}}
     found = lines(infra(namespace_object=Seen(Visibility.PRESENT, space)))["namespace"]
     assert found.state is state
-    assert (state is CheckState.OK) or f"{admission.ENFORCE}=privileged`" in found.message
+    assert (state is CheckResult.OK) or f"{admission.ENFORCE}=privileged`" in found.message
 
 
 def test_pool_of_another_resource_is_reported():
@@ -61,7 +61,7 @@ def test_pool_of_another_resource_is_reported():
         "status": healthy_infra.config["status"],
     }
     found = lines(dataclasses.replace(healthy_infra, others=(other,), live={}))["pool"]
-    assert found.state is CheckState.MISSING
+    assert found.state is CheckResult.MISSING
     assert "OVNKubeConfig b/a uses the pool" in found.message
 
 
@@ -70,16 +70,16 @@ def test_pool_of_another_resource_is_reported():
     [
         (
             {"conditions": [{"type": "ImageBuildDegraded", "status": "True", "message": "full"}]},
-            CheckState.MISSING,
+            CheckResult.MISSING,
             "not built: full",
         ),
         (
             {"conditions": [{"type": "RenderDegraded", "status": "True", "message": "odd"}]},
-            CheckState.MISSING,
+            CheckResult.MISSING,
             "be rendered: odd",
         ),
-        ({"machineCount": 1}, CheckState.UNKNOWN, "ignores 2 of the 3 nodes"),
-        ({"machineCount": 3}, CheckState.OK, ""),
+        ({"machineCount": 1}, CheckResult.UNKNOWN, "ignores 2 of the 3 nodes"),
+        ({"machineCount": 3}, CheckResult.OK, ""),
     ],
 )
 def test_pool_that_would_block_updates_is_reported(status, state, expected):
@@ -90,7 +90,7 @@ def test_pool_that_would_block_updates_is_reported(status, state, expected):
     assert expected in found.message
 
 
-@pytest.mark.parametrize(("mtu", "state"), [(9000, CheckState.OK), (1400, CheckState.MISSING)])
+@pytest.mark.parametrize(("mtu", "state"), [(9000, CheckResult.OK), (1400, CheckResult.MISSING)])
 def test_reported_mtu_is_compared_with_the_tenants(mtu, state):
     world = infra(nodes=copy.deepcopy(infra().nodes))
     for node in world.nodes:
@@ -105,12 +105,12 @@ def test_pool_and_pull_secret_are_only_for_openshift():
     role = Seen(Visibility.PRESENT, pool_state.of_role("dpu"))
     plain = infra(delivery=DAEMON_SET, pool=role)
     found = lines(plain, dataclasses.replace(HEALTHY, may_pull=False))
-    assert {line.state for line in found.values()} == {CheckState.OK}, found
+    assert {line.result for line in found.values()} == {CheckResult.OK}, found
     assert "hostConfiguration=DaemonSet" in found["pool"].message
     without_dpus = lines(dataclasses.replace(plain, nodes=()))["DPUs"]
     assert "kubectl label node <DPU> node-role.kubernetes.io/dpu=" in without_dpus.message
     wrong = {**plain.config, "spec": {**plain.spec, "poolName": "control-plane"}}
-    assert lines(dataclasses.replace(plain, config=wrong))["pool"].state is CheckState.MISSING
+    assert lines(dataclasses.replace(plain, config=wrong))["pool"].state is CheckResult.MISSING
 
 
 def test_unreadable_object_is_unknown_not_missing():
@@ -121,7 +121,7 @@ def test_unreadable_object_is_unknown_not_missing():
         namespace_object=Seen(Visibility.FORBIDDEN),
     )
     found = [*lines(blind, Installed()).values(), *prerequisites.tenant_lines(blind, UNSEEN_TENANT)]
-    assert {line.state for line in found} == {CheckState.UNKNOWN}, found
+    assert {line.result for line in found} == {CheckResult.UNKNOWN}, found
     assert prerequisites.is_complete(found)
 
 
@@ -140,7 +140,7 @@ def test_unreadable_object_is_unknown_not_missing():
 )
 def test_missing_operator_part_has_a_remedy(name, installed, expected):
     found = lines(infra(), dataclasses.replace(HEALTHY, **installed))
-    assert [line.name for line in found.values() if line.state is CheckState.MISSING] == [name]
+    assert [line.name for line in found.values() if line.result is CheckResult.MISSING] == [name]
     assert expected in found[name].message
     assert not prerequisites.is_complete(list(found.values()))
 
@@ -151,12 +151,12 @@ def test_drain_permissions_are_checked_only_if_enabled():
     config = {**world.config, "spec": {**world.spec, "maintenance": {"drainHosts": "Enabled"}}}
     wanted = dataclasses.replace(world, config=config)
     for permissions, state, expected in (
-        (DrainPermissions(), CheckState.UNKNOWN, "can't be checked"),
-        (DrainPermissions(("cordon nodes", "evict pods")), CheckState.MISSING, "may not cordon nodes or evict pods"),
-        (DrainPermissions(()), CheckState.OK, "may drain hosts"),
+        (DrainPermissions(), CheckResult.UNKNOWN, "can't be checked"),
+        (DrainPermissions(("cordon nodes", "evict pods")), CheckResult.MISSING, "may not cordon nodes or evict pods"),
+        (DrainPermissions(()), CheckResult.OK, "may drain hosts"),
     ):
         (line,) = prerequisites.drain_lines(wanted, permissions)
-        assert (line.state, expected in line.message) == (state, True)
+        assert (line.result, expected in line.message) == (state, True)
 
 
 def test_host_is_required_but_its_label_is_not():
@@ -164,7 +164,7 @@ def test_host_is_required_but_its_label_is_not():
     for node in tenant.nodes:
         node["metadata"]["labels"].pop(DPU_HOST_LABEL, None)
     found = {line.name: line for line in prerequisites.tenant_lines(infra(), tenant)}["hosts"]
-    assert (found.state, "once its DPU is configured" in found.message) == (CheckState.OK, True)
+    assert (found.state, "once its DPU is configured" in found.message) == (CheckResult.OK, True)
     fewer = dataclasses.replace(tenant, nodes=tuple(node for node in tenant.nodes if name_of(node) != "dpu-host-0"))
     found = {line.name: line for line in prerequisites.tenant_lines(infra(), fewer)}["hosts"]
-    assert (found.state, "has no such node" in found.message) == (CheckState.MISSING, True)
+    assert (found.state, "has no such node" in found.message) == (CheckResult.MISSING, True)

@@ -5,8 +5,8 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.commands.check.plan.prerequisites import CheckState
 from dpu_operator.commands.check.plan.upgrade import upgrade_lines
+from dpu_operator.model.checks import CheckResult
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
@@ -37,27 +37,27 @@ def infra_at_release(release, **spec):
 @pytest.mark.parametrize(
     ("tenant", "release", "state", "expected"),
     [
-        (at_release(example_tenant(), "4.20.3"), "4.20.3", CheckState.OK, "already"),
-        (at_release(example_tenant(), "4.20.3"), "4.20.9", CheckState.OK, "can follow from 4.20.3 to 4.20.9"),
-        (at_release(example_tenant(), "4.20.3"), "4.22.0", CheckState.OK, "can follow"),
-        (at_release(example_tenant(), "4.23.1"), "5.0.0", CheckState.OK, "can follow"),
-        (at_release(example_tenant(), "4.21.1"), "4.20.3", CheckState.OK, "control plane goes first"),
-        (at_release(example_tenant(), "4.20.3"), "4.19.3", CheckState.MISSING, "lose their network with 4.19"),
-        (central_tenant("4.12.9"), "4.13.1", CheckState.OK, "can follow"),
+        (at_release(example_tenant(), "4.20.3"), "4.20.3", CheckResult.OK, "already"),
+        (at_release(example_tenant(), "4.20.3"), "4.20.9", CheckResult.OK, "can follow from 4.20.3 to 4.20.9"),
+        (at_release(example_tenant(), "4.20.3"), "4.22.0", CheckResult.OK, "can follow"),
+        (at_release(example_tenant(), "4.23.1"), "5.0.0", CheckResult.OK, "can follow"),
+        (at_release(example_tenant(), "4.21.1"), "4.20.3", CheckResult.OK, "control plane goes first"),
+        (at_release(example_tenant(), "4.20.3"), "4.19.3", CheckResult.MISSING, "lose their network with 4.19"),
+        (central_tenant("4.12.9"), "4.13.1", CheckResult.OK, "can follow"),
         (
             central_tenant("4.13.9"),
             "4.14.1",
-            CheckState.MISSING,
+            CheckResult.MISSING,
             "lose their network with 4.14. Before that, remove label",
         ),
         (
             central_tenant("4.13.9"),
             "4.20.1",
-            CheckState.MISSING,
+            CheckResult.MISSING,
             "lose their network with 4.14 to 4.19. Before that, remove label",
         ),
-        (single_zone_tenant(), "4.20.1", CheckState.MISSING, "with 4.15 to 4.19"),
-        (at_release(example_tenant(), "4.16.1"), "4.20.1", CheckState.OK, "can follow"),
+        (single_zone_tenant(), "4.20.1", CheckResult.MISSING, "with 4.15 to 4.19"),
+        (at_release(example_tenant(), "4.16.1"), "4.20.1", CheckResult.OK, "can follow"),
     ],
 )
 def test_unsupported_release_on_the_path_is_reported(tenant, release, state, expected):
@@ -109,15 +109,15 @@ def test_release_that_is_not_offered_is_reported(field):
 
 
 def test_image_needs_the_release_in_the_infra_cluster():
-    assert lines("4.21.0", infra=infra_at_release("4.21.0"))["next image"].state is CheckState.OK
+    assert lines("4.21.0", infra=infra_at_release("4.21.0"))["next image"].state is CheckResult.OK
     late = lines("4.21.0", infra=infra_at_release("4.20.3"))["next image"]
-    assert late.state is CheckState.UNKNOWN
+    assert late.state is CheckResult.UNKNOWN
     assert "upgrade infra first" in late.message
 
 
 def test_image_override_would_stay():
     found = lines("4.21.0", infra=infra_at_release("4.21.0", ovnKubeImage="example.com/ovnkube:v1"))["next image"]
-    assert found.state is CheckState.MISSING
+    assert found.state is CheckResult.MISSING
     assert "spec.ovnKubeImage is set to example.com/ovnkube:v1" in found.message
 
 
@@ -143,13 +143,13 @@ LOOKUP_4_21 = Lookup(digest="sha256:" + 64 * "a", digests={"arm64": "sha256:" + 
 @pytest.mark.parametrize(
     ("lookup", "release", "state"),
     [
-        (LOOKUP_4_21, "4.21.0", CheckState.OK),
-        (LOOKUP_4_21, "4.22.0", CheckState.MISSING),
-        (LOOKUP_4_21, "4.20.9", CheckState.MISSING),
-        (dataclasses.replace(LOOKUP_4_21, version=""), "4.21.0", CheckState.MISSING),
-        (dataclasses.replace(LOOKUP_4_21, digests={"amd64": LOOKUP_4_21.digest}), "4.21.0", CheckState.MISSING),
-        (Lookup(problem="example.com: timed out.", unavailable=True), "4.21.0", CheckState.UNKNOWN),
-        (Lookup(problem="example.com: image not found."), "4.21.0", CheckState.MISSING),
+        (LOOKUP_4_21, "4.21.0", CheckResult.OK),
+        (LOOKUP_4_21, "4.22.0", CheckResult.MISSING),
+        (LOOKUP_4_21, "4.20.9", CheckResult.MISSING),
+        (dataclasses.replace(LOOKUP_4_21, version=""), "4.21.0", CheckResult.MISSING),
+        (dataclasses.replace(LOOKUP_4_21, digests={"amd64": LOOKUP_4_21.digest}), "4.21.0", CheckResult.MISSING),
+        (Lookup(problem="example.com: timed out.", unavailable=True), "4.21.0", CheckResult.UNKNOWN),
+        (Lookup(problem="example.com: image not found."), "4.21.0", CheckResult.MISSING),
     ],
 )
 def test_image_override_must_match_the_target_release(lookup, release, state):
@@ -162,13 +162,13 @@ def test_image_override_must_match_the_target_release(lookup, release, state):
 def test_installation_image_override_would_stay():
     infra = dataclasses.replace(infra_at_release("4.21.0"), images={"ovnkube": OVERRIDE})
     found = lines("4.21.0", infra=infra)["next image"]
-    assert (found.state, "RELATED_IMAGE_OVNKUBE" in found.message) == (CheckState.MISSING, True)
+    assert (found.state, "RELATED_IMAGE_OVNKUBE" in found.message) == (CheckResult.MISSING, True)
 
 
 def test_newer_infra_gets_no_upgrade_advice():
     not_found = Lookup(problem="quay.io: image not found.")
     found = lines("4.21.0", infra=with_lookup(not_found, infra_at_release("4.22.0")))["next image"]
-    assert (found.state, "upgrade infra" in found.message) == (CheckState.MISSING, False)
+    assert (found.state, "upgrade infra" in found.message) == (CheckResult.MISSING, False)
 
 
 def test_multi_arch_release_needs_no_registry_lookup():
@@ -177,7 +177,7 @@ def test_multi_arch_release_needs_no_registry_lookup():
     dead = Lookup(problem="quay.io: timed out.", unavailable=True)
     for infra in (infra_at_release("4.20.3"), with_lookup(dead, infra_at_release("4.20.3"))):
         found = lines("4.21.0", tenant, infra)["next image"]
-        assert (found.state, "tenant's own images" in found.message) == (CheckState.OK, True)
+        assert (found.state, "tenant's own images" in found.message) == (CheckResult.OK, True)
 
 
 def test_rollout_pace_and_unready_dpus_are_reported():
@@ -185,7 +185,7 @@ def test_rollout_pace_and_unready_dpus_are_reported():
     for node in infra.nodes:
         node["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     healthy_line = lines("4.21.0", infra=infra)["next hosts"]
-    assert healthy_line.state is CheckState.OK
+    assert healthy_line.state is CheckResult.OK
     assert healthy_line.message.startswith(
         "3 DPUs restart their ovnkube: one first, then one after the other, the next when"
     )
@@ -194,7 +194,7 @@ def test_rollout_pace_and_unready_dpus_are_reported():
     assert "one first, then 2 at a time" in lines("4.21.0", infra=infra)["next hosts"].message
     infra.nodes[1]["status"]["conditions"][0]["status"] = "Unknown"
     unavailable_line = lines("4.21.0", infra=infra)["next hosts"]
-    assert unavailable_line.state is CheckState.MISSING
+    assert unavailable_line.state is CheckResult.MISSING
     assert "dpu-1 is not Ready" in unavailable_line.message
 
 
@@ -208,4 +208,4 @@ def test_dpus_on_the_target_release_do_not_restart():
 
 def test_unread_tenant_gives_only_unknown_results():
     blind = dataclasses.replace(example_infra(), nodes=(), pool=Seen(Visibility.FORBIDDEN))
-    assert {line.state for line in lines("4.21.0", UNSEEN_TENANT, blind).values()} == {CheckState.UNKNOWN}
+    assert {line.result for line in lines("4.21.0", UNSEEN_TENANT, blind).values()} == {CheckResult.UNKNOWN}

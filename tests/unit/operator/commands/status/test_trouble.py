@@ -4,12 +4,12 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator.commands.check.plan.prerequisites import CheckState
 from dpu_operator.commands.check.prerequisites import _operator_status
 from dpu_operator.commands.gather.page.causes import causes
 from dpu_operator.commands.status.explain import text
 from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.commands.status.plan.trouble import troubles
+from dpu_operator.model.checks import CheckResult
 from dpu_operator.model.clusters import LinkState
 from dpu_shared.node_report import State as Agent
 from tests.unit.operator.commands.gather import summaries
@@ -42,7 +42,7 @@ def test_all_commands_report_the_same_cause(number):
     assert causes(summaries.seen(seen))[0].reason == trouble.reason
     (line,) = _operator_status(infra)
     assert line.message.startswith(trouble.message)
-    assert line.state is (CheckState.UNKNOWN if trouble.moves else CheckState.MISSING)
+    assert line.result is (CheckResult.UNKNOWN if trouble.moves else CheckResult.MISSING)
     for lines in explained(seen):
         output = "\n".join(lines)
         assert not output.endswith("Nothing is broken.")
@@ -52,7 +52,7 @@ def test_all_commands_report_the_same_cause(number):
 def test_healthy_world_has_no_trouble():
     seen = world()
     assert troubles(seen.infra()) == ()
-    assert _operator_status(seen.infra())[0].state is CheckState.OK
+    assert _operator_status(seen.infra())[0].state is CheckResult.OK
     assert all(lines[-1] == "Nothing is broken." for lines in explained(seen))
 
 

@@ -8,12 +8,12 @@ import re
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from dpu_operator.commands.check.plan.prerequisites import CheckState
 from dpu_operator.commands.check.prerequisites import _operator_status
 from dpu_operator.commands.gather.gather import health_summary
 from dpu_operator.commands.gather.page import causes
 from dpu_operator.commands.status import explain, status
 from dpu_operator.commands.status.plan.tenant import as_data
+from dpu_operator.model.checks import CheckResult
 from dpu_operator.model.clusters import LinkState
 from dpu_operator.model.health import State, Subject
 from dpu_operator.model.reasons import Reason
@@ -78,12 +78,12 @@ def test_all_outputs_agree(seed):
     lost = {record.host for record in records if not record.dpu}
 
     def outcomes(found):
-        return [(each.dpu, each.host, each.state, each.cause and each.cause.reason) for each in found]
+        return [(each.dpu, each.host, each.result, each.cause and each.cause.reason) for each in found]
 
     if seen.link.state is LinkState.UP:
         assert outcomes(tenant.records) == outcomes(records)
     else:  # the operator remembers the tenant's objects, and a command has never seen them
-        assert [each.state for each in tenant.records] == [each.state for each in records]
+        assert [each.result for each in tenant.records] == [each.result for each in records]
     assert set(written["dpus"]["unwell"]) == labels_in_metrics(plan, infra.now, "dpu_unwell", "dpu") == unhealthy
     assert labels_in_metrics(plan, infra.now, "host_without_dpu", "host") == lost
     warned = {note.node for note in plan.node_notes if note.warning}
@@ -102,7 +102,7 @@ def test_all_outputs_agree(seed):
     if unhealthy or lost:
         assert next(each for each in plan.conditions if each.type == "Degraded").status == "True"
         assert written["state"] != "Ready"
-        assert _operator_status(checked)[0].state is CheckState.MISSING
+        assert _operator_status(checked)[0].state is CheckResult.MISSING
         assert not status.is_healthy(tenant)
 
     summary = health_summary([infra.config], [tenant])
@@ -137,7 +137,7 @@ def test_dpu_that_degrades_the_resource_is_unhealthy(event, reason):
 def test_missing_gate_has_a_grace_period():
     plan, tenant = after("gate is gone")
     assert not plan.counts.unwell
-    assert [(each.dpu, each.state) for each in tenant.records if each.cause] == [("dpu-3", State.CHANGING)]
+    assert [(each.dpu, each.result) for each in tenant.records if each.cause] == [("dpu-3", State.CHANGING)]
 
 
 def test_missing_gate_does_not_excuse_a_degraded_machine():

@@ -4,14 +4,14 @@ import asyncio
 
 import pytest
 
-from dpu_operator.hosts.verify.diagnosis import Line, Outcome
 from dpu_operator.hosts.verify.plan import Check
 from dpu_operator.kube.user_errors import ClusterUnreachableError
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_shared.errors import UserError
 from tests.unit.operator.commands.hosts.transition.world import HOST
 
 ALL = ("--hand-over", "--all")
-DEAD_NODE_PORT = [Line(Check.NODE_PORT, Outcome.FAILED, "Timed out.")]
+DEAD_NODE_PORT = [CheckLine(Check.NODE_PORT, CheckResult.FAILED, "Timed out.")]
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_failed_host_stops_the_others_until_it_passes(world, command):
 
 
 def test_warning_is_shown_and_stops_nothing(world, command):
-    command.traffic = lambda host: [Line(Check.OFFLOAD, Outcome.WARNING, "No flow is offloaded.")]
+    command.traffic = lambda host: [CheckLine(Check.OFFLOAD, CheckResult.WARNING, "No flow is offloaded.")]
     assert f"{HOST}: Check offload: No flow is offloaded." in command(*ALL, code=0).out
 
 
