@@ -8,7 +8,7 @@ from typing import Any
 
 from dpu_agent.api import address
 from dpu_agent.api.address import Address
-from dpu_agent.commands.printing import show
+from dpu_agent.commands.printing import Document, show
 from dpu_agent.commands.wiring import open_machine, resolve_root
 from dpu_agent.output.console import status_text
 from dpu_agent.output.documents import SCHEMA_VERSION, status_document
@@ -27,9 +27,7 @@ _LIMIT = 16 << 20
 def main(arguments: argparse.Namespace) -> int:
     """Print the status. Return 0 if the DPU is ready, and 1 otherwise."""
     where = address.parse(arguments.listen, arguments.socket)
-    document = query_agent(where)
-    if document is None:
-        document = _observe_status(resolve_root(arguments))
+    document = query_agent(where) or _observe_status(resolve_root(arguments))
     show(document, output=arguments.output, text=status_text)
     return 0 if document["ready"] else 1
 
@@ -65,7 +63,7 @@ def query_agent(where: Address) -> dict[str, Any] | None:
     return document
 
 
-def _observe_status(root: Path) -> dict[str, Any]:
+def _observe_status(root: Path) -> Document:
     from dpu_agent.loop.telemetry import CardMonitor  # noqa: PLC0415 - not needed if an agent is running
 
     with open_machine(root) as (machine, observe):

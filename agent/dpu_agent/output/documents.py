@@ -1,20 +1,29 @@
 """The JSON output of `apply`, `plan` and `status`, and of /plan and /status. Keys are added but never removed."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import cast
 
 from dpu_agent import __version__
 from dpu_agent.model.decision import DpuPlan, DpuProblem, DpuVerdict, Failure, Stage
 from dpu_agent.model.observation import Observation, Unseen
 from dpu_agent.model.steps import Step
 from dpu_agent.model.telemetry import Telemetry
+from dpu_agent.output.schema import (
+    CardAnswer,
+    Contents,
+    PlanAnswer,
+    ProblemAnswer,
+    StatusAnswer,
+    StepAnswer,
+    UnseenAnswer,
+)
 from dpu_shared.host_config import HostConfig, Mode
 
 SCHEMA_VERSION = 1
 """Adding a key keeps the version. Removing a key or changing its meaning increments it."""
 
 
-def plan_document(plan: DpuPlan, observation: Observation, *, stage: Stage) -> dict[str, Any]:
+def plan_document(plan: DpuPlan, observation: Observation, *, stage: Stage) -> PlanAnswer:
     """Build the JSON document for a plan."""
     return {
         "schemaVersion": SCHEMA_VERSION,
@@ -40,7 +49,7 @@ def status_document(
     report_error: str = "",
     report_age: float | None = None,
     telemetry: Telemetry | None = None,
-) -> dict[str, Any]:
+) -> StatusAnswer:
     """Build the JSON document for the DPU's status.
 
     Args:
@@ -74,7 +83,7 @@ def status_document(
         "configHash": plan.config.config_hash() if plan.config else "",
         "hostPfMacs": list(plan.host_pf_macs),
         "hardwareOffload": {"flows": flows.total, "offloaded": flows.offloaded} if flows else None,
-        "card": {**card, "unseen": _unseen(telemetry.unseen)},
+        "card": cast("CardAnswer", {**card, "unseen": _unseen(telemetry.unseen)}),
         **_contents(plan),
         "failures": [
             {
@@ -105,11 +114,11 @@ def _seconds(age: float | None) -> float | None:
     return None if age is None else round(age, 3)
 
 
-def _unseen(items: Sequence[Unseen]) -> list[dict[str, str]]:
+def _unseen(items: Sequence[Unseen]) -> list[UnseenAnswer]:
     return [{"what": item.what, "message": item.message, "hint": item.hint} for item in items]
 
 
-def _contents(plan: DpuPlan) -> dict[str, Any]:
+def _contents(plan: DpuPlan) -> Contents:
     return {
         "problems": [_problem(problem) for problem in plan.problems],
         "steps": [step_document(step) for step in plan.steps],
@@ -128,7 +137,7 @@ def _configuration(config: HostConfig | None) -> dict[str, str] | None:
     }
 
 
-def _problem(problem: DpuProblem) -> dict[str, str]:
+def _problem(problem: DpuProblem) -> ProblemAnswer:
     return {
         "reason": problem.reason,
         "message": problem.message,
@@ -138,7 +147,7 @@ def _problem(problem: DpuProblem) -> dict[str, str]:
     }
 
 
-def step_document(step: Step) -> dict[str, Any]:
+def step_document(step: Step) -> StepAnswer:
     """Build the JSON object for one step."""
     return {
         "name": step.name,

@@ -7,11 +7,9 @@ complete. Unknown fields are rejected, and only fields added after the first rel
 
 import dataclasses
 import enum
-import functools
 import json
 import re
-import types
-import typing
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -22,6 +20,7 @@ from dpu_shared.errors import UserError
 SCHEMA_VERSION = 1
 _PCI = re.compile(r"(?:pci/)?(?:([0-9a-f]{4,}):)?([0-9a-f]{2}:[0-9a-f]{2}\.[0-7])")
 _MAC = re.compile(r"[0-9a-f]{12}")
+_MESSAGES = {"missing": "is missing", "unexpected_keyword_argument": "is an unknown field"}
 _HINT = "Use a file written by `dpu-agent observe -o json` from this release."
 
 
@@ -50,7 +49,7 @@ def from_json(text: str) -> Observation:
             f"The observation has schema version {version!r}, but this program supports {SCHEMA_VERSION}.",
             "Use the release of the agent that wrote it.",
         )
-    return _normalize_addresses(_read(Observation, document["world"], "world"))
+    return _normalize_addresses(_read(document["world"]))
 
 
 def _normalize_addresses(observation: Observation) -> Observation:
@@ -92,43 +91,30 @@ def _is_omitted(field: "dataclasses.Field[Any]", value: Any) -> bool:
     return bool(field.metadata.get(RARE)) and value == field.default
 
 
-def _read(kind: Any, data: Any, where: str) -> Any:
-    """Convert JSON data to `kind`: a dataclass, a homogeneous tuple, an enum, an optional, or a plain value."""
-    if isinstance(kind, types.UnionType):
-        if data is None and type(None) in typing.get_args(kind):
-            return None
-        (kind,) = [each for each in typing.get_args(kind) if each is not type(None)]
-    if dataclasses.is_dataclass(kind):
-        return _object(kind, data, where)
-    if typing.get_origin(kind) is tuple:
-        if not isinstance(data, list):
-            raise _type_error(where, "a list")
-        return tuple(_read(typing.get_args(kind)[0], each, f"{where}[{i}]") for i, each in enumerate(data))
-    if issubclass(kind, enum.Enum):
-        if data not in list(kind):
-            raise _type_error(where, "one of " + ", ".join(kind))
-        return kind(data)
-    if type(data) is not kind:  # isinstance would accept a bool as an int
-        raise _type_error(where, {str: "a string", int: "an integer", bool: "true or false"}[kind])
-    return data
+def _read(world: Any) -> Observation:
+    import pydantic  # noqa: PLC0415 - `dpu-agent observe` does not need it
+
+    # A netdev's name need not be UTF-8, but pydantic's input must.
+    data = json.dumps(world, ensure_ascii=False).encode(errors="replace")
+    try:
+        observation = pydantic.TypeAdapter(Observation).validate_json(data, strict=True, extra="forbid")
+    except pydantic.ValidationError as error:
+        first = error.errors()[0]
+        where = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in first["loc"])
+        what = _MESSAGES.get(first["type"]) or first["msg"].removeprefix("Input ")
+        raise UserError(f"The observation is invalid: world{where} {what}.", _HINT) from None
+    if missing := next(_defaulted(observation, world, "world"), None):
+        raise UserError(f"The observation is invalid: {missing} is missing.", _HINT)
+    return observation
 
 
-def _object(kind: Any, data: Any, where: str) -> Any:
-    if not isinstance(data, dict):
-        raise _type_error(where, "an object")
-    fields = _types(kind)
-    needed = {each.name for each in dataclasses.fields(kind) if ADDED not in each.metadata}
-    for name, what in ((needed - set(data), "lacks"), (set(data) - set(fields), "has the unknown field")):
-        if name:
-            raise UserError(f"The observation is invalid: {where} {what} {', '.join(sorted(name))}.", _HINT)
-    return kind(**{name: _read(fields[name], value, f"{where}.{name}") for name, value in data.items()})
-
-
-@functools.cache
-def _types(kind: type) -> dict[str, Any]:
-    hints = typing.get_type_hints(kind)
-    return {field.name: hints[field.name] for field in dataclasses.fields(kind)}
-
-
-def _type_error(where: str, wanted: str) -> UserError:
-    return UserError(f"The observation is invalid: {where} is not {wanted}.", _HINT)
+def _defaulted(value: Any, data: Any, where: str) -> Iterator[str]:
+    """Yield the fields that got their default, although every release writes them."""
+    if isinstance(value, tuple):
+        for index, each in enumerate(value):
+            yield from _defaulted(each, data[index], f"{where}[{index}]")
+    for field in dataclasses.fields(value) if dataclasses.is_dataclass(value) else ():
+        if field.name in data:
+            yield from _defaulted(getattr(value, field.name), data[field.name], f"{where}.{field.name}")
+        elif ADDED not in field.metadata:
+            yield f"{where}.{field.name}"

@@ -171,7 +171,9 @@ def test_status_has_all_fields(agent, client):
 
 
 def test_status_reports_offloaded_flows(agent, client):
-    from dpu_agent.api.responses import StatusAnswer
+    from pydantic import TypeAdapter
+
+    from dpu_agent.output.schema import StatusAnswer
 
     assert client.get("/status").json()["hardwareOffload"] is None
     assert "dpu_agent_flows" not in metrics(client)
@@ -180,7 +182,7 @@ def test_status_reports_offloaded_flows(agent, client):
     assert (metrics(client)["dpu_agent_flows"], metrics(client)["dpu_agent_flows_offloaded"]) == (9, 4)
     document = client.get("/status").json()
     assert (document["cardAgeSeconds"], document["hardwareOffloadAgeSeconds"]) == (2, 3)
-    assert StatusAnswer.model_validate(document).model_dump() == document
+    assert TypeAdapter(StatusAnswer).validate_python(document) == document
 
 
 def test_report_age_appears_after_first_report(agent, client):

@@ -156,11 +156,15 @@ def test_other_documents_are_rejected(text):
 def test_missing_field_is_named():
     data = json.loads(to_json(FULL))
     del data["world"]["functions"][0]["ports"][0]["netdev"]
-    assert "world.functions[0].ports[0] lacks netdev." in refused(json.dumps(data)).message
+    assert "world.functions[0].ports[0].netdev is missing." in refused(json.dumps(data)).message
 
 
 def test_unknown_field_is_named():
-    assert "world has the unknown field mood, zeal." in refused(document(mood=1, zeal=2)).message
+    assert "world.mood is an unknown field." in refused(document(mood=1)).message
+
+
+def test_name_that_is_not_utf8_is_read():
+    assert from_json(document(other_managers=["eth\udc80"])).other_managers == ("eth?",)
 
 
 def test_duplicate_key_is_rejected():
@@ -171,15 +175,15 @@ def test_duplicate_key_is_rejected():
 @pytest.mark.parametrize(
     ("field", "value", "message"),
     [
-        ("boot_id", 3, "world.boot_id is not a string."),
-        ("boot_id", None, "world.boot_id is not a string."),
-        ("rules", "tidy", "world.rules is not one of absent, edited, present, unknown."),
-        ("rules", [], "world.rules is not one of"),
-        ("rules", None, "world.rules is not one of"),
-        ("netdevs", {}, "world.netdevs is not a list."),
-        ("netdevs", [3], "world.netdevs[0] is not an object."),
-        ("ovs", [], "world.ovs is not an object."),
-        ("other_managers", ["a", 1], "world.other_managers[1] is not a string."),
+        ("boot_id", 3, "world.boot_id should be a valid string."),
+        ("boot_id", None, "world.boot_id should be a valid string."),
+        ("rules", "tidy", "world.rules should be 'absent', 'edited', 'present' or 'unknown'."),
+        ("rules", [], "world.rules should be"),
+        ("rules", None, "world.rules should be"),
+        ("netdevs", {}, "world.netdevs should be a valid array."),
+        ("netdevs", [3], "world.netdevs[0] should be an object."),
+        ("ovs", [], "world.ovs should be an object."),
+        ("other_managers", ["a", 1], "world.other_managers[1] should be a valid string."),
     ],
 )
 def test_wrong_type_is_rejected_with_its_path(field, value, message):
@@ -190,7 +194,7 @@ def test_wrong_type_is_rejected_with_its_path(field, value, message):
 def test_booleans_and_integers_are_distinct(name, value):
     data = json.loads(to_json(FULL))
     data["world"]["netdevs"][0][name] = value
-    assert f"world.netdevs[0].{name} is not" in refused(json.dumps(data)).message
+    assert f"world.netdevs[0].{name} should be" in refused(json.dumps(data)).message
 
 
 def test_null_is_accepted_only_for_optional_fields():
