@@ -2,8 +2,9 @@
 
 import datetime as dt
 import enum
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from typing import Protocol, TypeVar
 
 from dpu_operator.model.fields import list_at
 from dpu_operator.model.image_references import Lookup
@@ -20,6 +21,8 @@ from dpu_operator.model.kinds import (
     Obj,
 )
 from dpu_operator.model.objects import Ref
+
+_T_co = TypeVar("_T_co", covariant=True)
 
 
 class Visibility(enum.Enum):
@@ -237,6 +240,15 @@ class RequiredPermissions:
 
     impersonate: bool = False
     nodes: tuple[str, ...] = ()
+
+
+class Evaluated(Protocol[_T_co]):
+    """One item for each DPU that a plan evaluates.
+
+    It has no length, so that mypy rejects a count that would forget the DPUs at rest. Use `pool_state.size`.
+    """
+
+    def __iter__(self) -> Iterator[_T_co]: ...
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,8 +2,9 @@
 
 import datetime as dt
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
+from dpu_operator.model.clusters import Evaluated
 from dpu_operator.model.fields import creation_time, name_of, parse_time, uid_of
 from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.kinds import Obj
@@ -35,14 +36,14 @@ Problems that are harmless to traffic keep their own reason, and come last.
 """
 
 
-def count(situation: Situation, records: Sequence[Health]) -> Counts:
+def count(situation: Situation, records: Evaluated[Health]) -> Counts:
     """Return all counts of one resource."""
     infra, members = situation.infra, situation.members
     agents = Counter(str(fact.reason) for record in records if (fact := record.fact(Subject.AGENT)))
     agents += Counter({str(Reason.READY): infra.at_rest.total})
     reports = map(report_on, members)
     return Counts(
-        total=len(members) + infra.at_rest.total,
+        total=pool_state.size(infra),
         mapped=len(situation.mapping.entries),
         configured=agents.get(Reason.READY, 0),
         unwell={record.dpu: _category(record) for record in records if record.dpu and record.needs_administrator},
@@ -55,7 +56,7 @@ def count(situation: Situation, records: Sequence[Health]) -> Counts:
     )
 
 
-def warnings(members: Sequence[Obj], records: Sequence[Health]) -> Iterator[NodeNote]:
+def warnings(members: Evaluated[Obj], records: Evaluated[Health]) -> Iterator[NodeNote]:
     """Return an Event for each DPU that needs an administrator."""
     for node, record in zip(members, records, strict=False):
         if (cause := record.cause) and cause.state is State.UNHEALTHY:
@@ -73,7 +74,7 @@ def _category(record: Health) -> str:
     return next(categories, facts[0].reason)
 
 
-def _heard(members: Sequence[Obj]) -> dict[str, dt.datetime]:
+def _heard(members: Evaluated[Obj]) -> dict[str, dt.datetime]:
     found = {}
     for node in members:
         report = report_on(node)

@@ -67,7 +67,7 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     following = rollout.follow(tenant, detection, rollout.running_release(operand(infra)))
     lookups = lookups_for(infra)
     image = choose(infra, tenant, dataclasses.replace(detection, version=following.release), members, lookups)
-    at_once = rollout.max_unavailable(infra.pool.object, len(members))[0]
+    at_once = rollout.max_unavailable(infra.pool.object, pool_state.size(infra))[0]
     wanted = desired_objects(infra, tenant, detection, mapping, members, image, at_once=at_once)
     features = evaluate(Facts(tenant, members, mapping.tenant_nodes, infra.env_overrides.object), detection.minor)
     mtu_hold = underlay.mtu_hold(infra, tenant, members) if operand(infra) and detection.supported else None

@@ -1,14 +1,15 @@
 """The condition DrainGateReady: whether a drained DPU would wait for its host. It exists only if hosts are drained."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
-from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.clusters import Evaluated, InfraCluster
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.health import Fact
 from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
+from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.pods import rollout
 
@@ -28,7 +29,7 @@ def condition(infra: InfraCluster, maintenance: Maintenance, missing: Mapping[st
     if why := never_drained([case.node for case in maintenance.cases]):
         return Condition(TYPE, Truth.FALSE, Reason.NOT_DRAINED, why)
     if not missing:
-        number = len(maintenance.cases) + infra.at_rest.total
+        number = pool_state.size(infra)
         which = "the DPU" if number == 1 else f"one of the {number} DPUs"
         message = f"If {which} is drained, it will wait until its host is empty."
         return Condition(
@@ -41,7 +42,7 @@ def condition(infra: InfraCluster, maintenance: Maintenance, missing: Mapping[st
     return Condition(TYPE, Truth.FALSE, Reason.GATE_MISSING, message)
 
 
-def never_drained(members: Sequence[Obj]) -> str:
+def never_drained(members: Evaluated[Obj]) -> str:
     """Return a warning if the machine-config-operator reboots these DPUs without a drain (pkg/daemon/drain.go)."""
     single = [node for node in members if text_at(node, "metadata", "annotations", TOPOLOGY) == "SingleReplica"]
     if not single:

@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from dpu_operator.model.clusters import Evaluated
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
@@ -29,7 +30,7 @@ class Evaluation(NamedTuple):
 
     conditions: tuple[Condition, ...]
     """In the order in which they are shown."""
-    records: tuple[Health, ...]
+    records: Evaluated[Health]
     findings: Findings
 
 

@@ -1,7 +1,6 @@
 """The condition HostPodsConnected: whether the pods on hosts have a network. It exists only if that can be observed."""
 
-from collections.abc import Sequence
-
+from dpu_operator.model.clusters import Evaluated
 from dpu_operator.model.health import Health, State, Subject, worst
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
@@ -11,7 +10,7 @@ from dpu_operator.plan.health.host_pods import NAMED
 TYPE = "HostPodsConnected"
 
 
-def condition(records: Sequence[Health]) -> Condition:
+def condition(records: Evaluated[Health]) -> Condition:
     """Report the host whose pods are worst off, with its remedy, and name the other hosts in the same state."""
     facts = [(record.host, fact) for record in records if (fact := record.fact(Subject.PODS))]
     # Pods that the operator is recreating come before those that wait for their DPU.

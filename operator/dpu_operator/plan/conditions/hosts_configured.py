@@ -1,17 +1,16 @@
 """The condition HostsConfigured: whether the agent on each DPU reports that the DPU is configured."""
 
-from collections.abc import Sequence
-
-from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.clusters import Evaluated, InfraCluster, Visibility
 from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason, known_reason
+from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.reports import HOST_REMEDIES
 
 TYPE = "HostsConfigured"
 
 
-def condition(infra: InfraCluster, records: Sequence[Health]) -> Condition:
+def condition(infra: InfraCluster, records: Evaluated[Health]) -> Condition:
     """Report whether every DPU's agent says that it is configured. The status is Unknown if none has reported."""
     if infra.nodes_visibility is not Visibility.PRESENT or not infra.pool.settled:
         message = "The nodes have not been listed yet. Wait a moment."
@@ -20,7 +19,7 @@ def condition(infra: InfraCluster, records: Sequence[Health]) -> Condition:
     if not facts:
         message = "The pool has no DPU to configure. Label the DPUs' nodes to match its nodeSelector."
         return Condition(TYPE, Truth.FALSE, Reason.NO_MACHINES, message)
-    pending, total = [fact for fact in facts if fact.reason != Reason.READY], len(facts) + infra.at_rest.total
+    pending, total = [fact for fact in facts if fact.reason != Reason.READY], pool_state.size(infra)
     if not pending:
         all_of_them = f"All {total} DPUs report that they are configured."
         message = "The DPU reports that it is configured." if total == 1 else all_of_them

@@ -11,6 +11,7 @@ from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.situation import Situation
+from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import differs, is_ours
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import admission, rollout
@@ -39,7 +40,7 @@ def condition(situation: Situation) -> Condition:
         problem=problem_of(situation.wanted.problems),
         foreign=[other for other in situation.foreign if other.namespace],
         waits=situation.waits,
-        note=rollout.max_unavailable(infra.pool.object, len(situation.members) + infra.at_rest.total)[1],
+        note=rollout.max_unavailable(infra.pool.object, pool_state.size(infra))[1],
     )  # fmt: skip
     result = _with_rejected_settings(_with_unready_pods(result, situation), situation.wanted.problems)
     if result.reason is not Reason.WAITING_FOR_HOST or not situation.wanted.identity.note:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
@@ -25,8 +25,8 @@ class Situation:
 
     infra: InfraCluster
     tenant: TenantCluster
-    members: tuple[Obj, ...]
-    """The pool's Nodes. A partial plan omits the healthy, unchanged ones, and `infra.at_rest` counts them."""
+    members: Evaluated[Obj]
+    """The pool's Nodes. A partial plan omits the healthy, unchanged ones."""
     detection: Detection
     """The tenant's OVN topology and release."""
     features: Features

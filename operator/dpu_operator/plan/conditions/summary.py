@@ -3,6 +3,7 @@
 import datetime as dt
 from collections.abc import Iterable, Sequence
 
+from dpu_operator.model.clusters import Evaluated
 from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, Truth
@@ -22,7 +23,7 @@ def summary(
     now: dt.datetime | None = None,
     *,
     serving: int = 0,
-    records: Sequence[Health] = (),
+    records: Evaluated[Health] = (),
 ) -> tuple[Condition, Condition, Condition]:
     """Return Available, Progressing and Degraded.
 
@@ -79,7 +80,7 @@ def by_priority(persistent: Iterable[Condition]) -> list[Condition]:
 
 
 def _is_persistent(
-    condition: Condition, before: Sequence[Obj], now: dt.datetime | None, records: Sequence[Health]
+    condition: Condition, before: Sequence[Obj], now: dt.datetime | None, records: Evaluated[Health]
 ) -> bool:
     if condition.reason.course is not Course.SLOW:
         return condition.reason.course is Course.PERSISTENT

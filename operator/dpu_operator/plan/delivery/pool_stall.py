@@ -34,8 +34,7 @@ def message(infra: InfraCluster) -> str:
 
 
 def _limit(infra: InfraCluster) -> int:
-    machines = len(pool_state.members(infra.pool.object, infra.nodes)) + infra.at_rest.total
-    return rollout.max_unavailable(infra.pool.object, machines)[0]
+    return rollout.max_unavailable(infra.pool.object, pool_state.size(infra))[0]
 
 
 def _blocking_state(node: Obj, now: dt.datetime) -> str:

@@ -8,7 +8,7 @@ openshift/machine-config-operator, pkg/controller/node/status.go.
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.clusters import Evaluated, InfraCluster, Visibility
 from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import MACHINE_CONFIG_POOL, Obj
 from dpu_operator.model.selectors import matches
@@ -63,8 +63,17 @@ def selects(selector: Obj | None, labels: Mapping[str, str]) -> bool:
     return selects_something(selector) and matches(selector, labels)
 
 
-def members(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[Obj, ...]:
-    """The pool's nodes, sorted by name."""
+def members(pool: Obj | None, nodes: Iterable[Obj]) -> Evaluated[Obj]:
+    """Return the pool's nodes, sorted by name. In a partial plan, `nodes` lacks those at rest."""
+    return _members(pool, nodes)
+
+
+def size(infra: InfraCluster) -> int:
+    """Return the number of the pool's DPUs, including those that a partial plan does not evaluate."""
+    return len(_members(infra.pool.object, infra.nodes)) + infra.at_rest.total
+
+
+def _members(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[Obj, ...]:
     if isinstance(nodes, tuple) and _newest.pool is pool and _newest.nodes is nodes:
         return _newest.members
     selector = map_at(pool, "spec", "nodeSelector")
@@ -116,9 +125,8 @@ def progress(infra: InfraCluster, pool: Obj) -> PoolProgress:
     counters are the fallback if the nodes cannot be read.
     """
     if infra.nodes_visibility is Visibility.PRESENT:
-        nodes = members(pool, infra.nodes)
-        seen = _progress(nodes, [node for node in nodes if not runs(node, target(pool))])
-        return PoolProgress(seen.total + infra.at_rest.total, seen.done + infra.at_rest.updated, seen.late)
+        late = [node for node in members(pool, infra.nodes) if not runs(node, target(pool))]
+        return _progress(size(infra), late, late_at_rest=infra.at_rest.total - infra.at_rest.updated)
     status = map_at(pool, "status")
     total = int(status.get("machineCount") or 0)
     done = int(status.get("updatedMachineCount") or 0)
@@ -141,7 +149,7 @@ def cleared(infra: InfraCluster, pool: Obj, machine_config: str) -> PoolProgress
     if infra.nodes_visibility is not Visibility.PRESENT:
         return progress(infra, pool)
     nodes, clean = members(pool, infra.nodes), cleared_names(infra, pool, machine_config)
-    return _progress(nodes, [node for node in nodes if name_of(node) not in clean])
+    return _progress(size(infra), [node for node in nodes if name_of(node) not in clean])
 
 
 def cleared_names(infra: InfraCluster, pool: Obj, machine_config: str) -> frozenset[str]:
@@ -152,10 +160,10 @@ def cleared_names(infra: InfraCluster, pool: Obj, machine_config: str) -> frozen
     return frozenset(name_of(node) for node in members(pool, infra.nodes) if set(machine_state(node)[:2]) <= clean)
 
 
-def _progress(nodes: tuple[Obj, ...], late: list[Obj]) -> PoolProgress:
-    # Not `listed`: a partial plan has only some of the late DPUs, and could not count the others.
+def _progress(total: int, late: list[Obj], *, late_at_rest: int = 0) -> PoolProgress:
+    # Not `listed`, whose count of the others would be that of a partial plan's examples.
     names = ", ".join(name_of(node) for node in late[:3]) + (" and others" if len(late) > 3 else "")
-    return PoolProgress(len(nodes), len(nodes) - len(late), names)
+    return PoolProgress(total, total - len(late) - late_at_rest, names)
 
 
 def _counted(pool: Obj) -> bool:
@@ -261,7 +269,7 @@ def uncounted(infra: InfraCluster, pool: Obj) -> str:
 
 def _uncounted(infra: InfraCluster, pool: Obj) -> str:
     """Return a phrase with the number of ignored nodes, or an empty string if there are none or it is unknown."""
-    status, selected = map_at(pool, "status"), len(members(pool, infra.nodes)) + infra.at_rest.total
+    status, selected = map_at(pool, "status"), size(infra)
     counted = int(status.get("machineCount") or 0)
     current = int(status.get("observedGeneration") or 0) >= int(pool["metadata"].get("generation") or 0)
     if not current or "machineCount" not in status or counted >= selected:

@@ -2,10 +2,10 @@
 
 import dataclasses
 import datetime as dt
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
-from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.clusters import Evaluated, InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import condition, dig, labels_of, name_of, parse_time, text_at
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.kinds import Obj
@@ -167,7 +167,7 @@ def ready_deadline(obj: Obj | None, grace_period: dt.timedelta) -> dt.datetime |
     return since + grace_period if since else None
 
 
-def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping, members: Sequence[Obj]) -> list[str]:
+def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping, members: Evaluated[Obj]) -> list[str]:
     """Return the tenant's nodes that leave their network to a DPU, although no DPU is mapped to them."""
     if mapping.unknown or infra.pool.object is None or infra.nodes_visibility is not Visibility.PRESENT:
         return []

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.clusters import Evaluated, InfraCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.health import Fact, State, Subject, state_of, worst
 from dpu_operator.model.kinds import Obj
@@ -28,7 +28,7 @@ def evaluate(node: Obj, mapping: NodeMapping, finding: Fact | None) -> Fact:
 
 
 def findings(
-    infra: InfraCluster, members: Sequence[Obj], mapping: NodeMapping, problems: Sequence[Problem]
+    infra: InfraCluster, members: Evaluated[Obj], mapping: NodeMapping, problems: Sequence[Problem]
 ) -> dict[str, Fact]:
     """Return, by DPU, what the commands do not observe: a second ovnkube, a shared host, or a rejected variable."""
     rejected = {problem.node: problem for problem in reversed(problems)}

@@ -4,7 +4,7 @@ import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.clusters import Evaluated, InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import dig, is_ready, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.maintenance import gate, pods
@@ -75,7 +75,7 @@ class Former:
 class Maintenance:
     """The maintenance state of all hosts of one OVNKubeConfig."""
 
-    cases: tuple[Case, ...] = ()
+    cases: Evaluated[Case] = ()
     former: tuple[Former, ...] = ()
     stray_gates: tuple[Obj, ...] = ()
     """Drain gate pods that are on no DPU of the pool, and whose finalizer must be removed."""
@@ -106,7 +106,7 @@ def evaluate(
     infra: InfraCluster,
     tenant: TenantCluster,
     *,
-    members: Sequence[Obj],
+    members: Evaluated[Obj],
     mapped: Mapping[str, str],
     current: Mapping[str, Assignment],
     config_hash: str,

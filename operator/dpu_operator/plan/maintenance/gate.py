@@ -9,11 +9,12 @@ drain too, but OpenShift would raise a permanent alert that the budget is at its
 from collections.abc import Iterable, Mapping, Sequence
 
 from dpu_operator.model import image_references
-from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.clusters import Evaluated, InfraCluster
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, POD, REPLICA_SET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Patch
+from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.pods import has_ended, is_terminating
 from dpu_operator.plan.objects import manifest, meta, stamp
 from dpu_operator.plan.ovnkube.daemonset import node_affinity
@@ -35,7 +36,7 @@ def image_of(infra: InfraCluster) -> str:
     return image if image_references.has_tag_or_digest(image) else ""
 
 
-def objects(infra: InfraCluster, members: Sequence[Obj]) -> tuple[Obj, ...]:
+def objects(infra: InfraCluster, members: Evaluated[Obj]) -> tuple[Obj, ...]:
     """Return the ReplicaSet that runs one drain-blocking pod on each DPU, or nothing if there is no DPU or no image.
 
     Raises:
@@ -46,7 +47,7 @@ def objects(infra: InfraCluster, members: Sequence[Obj]) -> tuple[Obj, ...]:
         return ()
     made = manifest("drain-gate")
     made["metadata"] = meta(infra, GATE)
-    made["spec"]["replicas"] = len(members) + infra.at_rest.total + _strays(infra, members)
+    made["spec"]["replicas"] = pool_state.size(infra) + _strays(infra, members)
     pod = made["spec"]["template"]["spec"]
     pod["affinity"] = {"nodeAffinity": node_affinity(map_at(infra.pool.object, "spec", "nodeSelector"))}
     pod["tolerations"] = _tolerations(members)

@@ -3,7 +3,7 @@
 import dataclasses
 from collections.abc import Mapping
 
-from dpu_operator.model.clusters import InfraCluster, TenantCluster, Visibility
+from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.fields import full_name, map_at, text_at
 from dpu_operator.model.kinds import DAEMON_SET, REPLICA_SET, Obj
 from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
@@ -28,7 +28,7 @@ def evaluate(
     infra: InfraCluster,
     tenant: TenantCluster,
     *,
-    members: tuple[Obj, ...],
+    members: Evaluated[Obj],
     mapped: Mapping[str, str],
     current: Mapping[str, Assignment],
     host: HostConfig,
@@ -117,7 +117,7 @@ def all_gates_opened(infra: InfraCluster) -> tuple[Patch, ...]:
     return tuple(gate.opened(pod, why) for pod in infra.gate_pods if gate.holds(pod))
 
 
-def gates(infra: InfraCluster, members: tuple[Obj, ...]) -> tuple[Obj, ...]:
+def gates(infra: InfraCluster, members: Evaluated[Obj]) -> tuple[Obj, ...]:
     if not infra.gates_complete or not _drains_hosts(infra):
         return ()
     try:

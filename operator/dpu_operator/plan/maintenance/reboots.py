@@ -9,7 +9,7 @@ import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, parse_time, text_at
 from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref
@@ -82,7 +82,7 @@ def evaluate(
     infra: InfraCluster,
     tenant: TenantCluster,
     *,
-    members: Sequence[Obj],
+    members: Evaluated[Obj],
     mapped: Mapping[str, str],
     config_hash: str,
     release: str,

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from dpu_operator.model.clusters import Evaluated
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
@@ -11,7 +12,7 @@ from dpu_operator.plan.nodes.mapping import MAC_ADDRESS, Assignment, MappedNode,
 
 
 def node_notes(
-    members: tuple[Obj, ...], mapping: NodeMapping, current: Mapping[str, Assignment]
+    members: Evaluated[Obj], mapping: NodeMapping, current: Mapping[str, Assignment]
 ) -> tuple[NodeNote, ...]:
     """Return an Event for each mapping problem and warning, and for each DPU whose tenant node changes.
 

@@ -1,5 +1,6 @@
 """Problems with the labels that identify DPUs among the infra cluster's Nodes."""
 
+from dpu_operator.model.clusters import Evaluated
 from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import DPU_LABEL
@@ -9,7 +10,7 @@ from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 
 
-def unlabelled(members: tuple[Obj, ...]) -> list[Problem]:
+def unlabelled(members: Evaluated[Obj]) -> list[Problem]:
     """Report the DPUs without the DPU label, on which the infra cluster's own ovnkube-node may run."""
     names = sorted(name_of(node) for node in members if DPU_LABEL not in map_at(node, "metadata", "labels"))
     if not names:

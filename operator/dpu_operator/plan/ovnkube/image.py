@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from dpu_operator.model import image_references
-from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
 from dpu_operator.model.fields import list_at, map_at, text_at
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import DAEMON_SET, Obj
@@ -119,7 +119,7 @@ def choose(
     infra: InfraCluster,
     tenant: TenantCluster,
     detection: Detection,
-    members: tuple[Obj, ...],
+    members: Evaluated[Obj],
     lookups: Lookups | None = None,
 ) -> ImageChoice:
     """Choose the image for the DPUs of a pool.

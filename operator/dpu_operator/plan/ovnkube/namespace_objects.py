@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
+from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import dig, map_at, name_of, text_at
 from dpu_operator.model.kinds import CONFIG_MAP, ROLE_BINDING, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.objects import Ref
@@ -70,7 +70,7 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
     tenant: TenantCluster,
     detection: Detection,
     mapping: NodeMapping,
-    members: tuple[Obj, ...],
+    members: Evaluated[Obj],
     image: ImageChoice,
     *,
     at_once: int = 1,

@@ -1,9 +1,10 @@
 """Finds the DPUs at rest: those with nothing to do or report until their Node, their pods or their host change."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from dpu_operator.model.clusters import Evaluated
 from dpu_operator.model.fields import dig, is_ready, labels_of, list_at, name_of, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.kinds import Obj
@@ -30,7 +31,7 @@ class Traits(NamedTuple):
     image: str
 
 
-def groups(situation: Situation, records: Sequence[Health]) -> dict[Traits, list[str]]:
+def groups(situation: Situation, records: Evaluated[Health]) -> dict[Traits, list[str]]:
     """Group the names of the healthy, unchanged DPUs that a plan treats alike, keeping their order."""
     target = pool_state.target(situation.infra.pool.object or {})
     found = defaultdict(list)
@@ -47,7 +48,7 @@ def by_node(pods: Iterable[Obj]) -> dict[str, list[Obj]]:
     return dict(found)
 
 
-def _at_rest(situation: Situation, records: Sequence[Health]) -> Iterator[tuple[Obj, Obj]]:
+def _at_rest(situation: Situation, records: Evaluated[Health]) -> Iterator[tuple[Obj, Obj]]:
     """Return the Node and the pod of each DPU that has nothing to do or report."""
     infra = situation.infra
     pods = by_node(infra.pods)

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
 from dpu_operator.model.changes import Change, Changes
-from dpu_operator.model.clusters import AtRest, InfraCluster, TenantCluster
+from dpu_operator.model.clusters import AtRest, Evaluated, InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.health import Health
 from dpu_operator.model.kinds import Obj
@@ -23,7 +23,7 @@ EXAMPLES = 4
 class Selection:
     """Remembers a full plan's healthy DPUs, with their pods and hosts. It keeps no Nodes, which change too often."""
 
-    def __init__(self, situation: Situation, records: Sequence[Health]) -> None:
+    def __init__(self, situation: Situation, records: Evaluated[Health]) -> None:
         infra, tenant = situation.infra, situation.tenant
         self._groups = at_rest.groups(situation, records)
         self._updated = {dpu: traits.updated for traits, dpus in self._groups.items() for dpu in dpus}

@@ -8,6 +8,7 @@ from dpu_operator.model.checks import CheckResult
 from dpu_operator.model.clusters import InfraCluster, Seen, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.image_references import Lookup, LookupNeeded
+from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
@@ -89,7 +90,7 @@ def _not_found(
     return CheckResult.MISSING, (
         f"{infra_has}, and no registry has {release} for the DPUs, so they would keep their current release. "
         f"To fix that, {remedy}, or set spec.ovnKubeImage to an image of {release}. "
-        f"Looked up {_first_and_count(list(results))}: {' '.join(dict.fromkeys(problems))}"
+        f"Looked up {listed(list(results), 1)}: {' '.join(dict.fromkeys(problems))}"
     )
 
 

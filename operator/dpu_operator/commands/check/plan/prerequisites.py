@@ -4,7 +4,14 @@ import functools
 from collections.abc import Sequence
 
 from dpu_operator.model.checks import CheckLine, CheckResult
-from dpu_operator.model.clusters import DrainPermissions, InfraCluster, RequiredPermissions, TenantCluster, Visibility
+from dpu_operator.model.clusters import (
+    DrainPermissions,
+    Evaluated,
+    InfraCluster,
+    RequiredPermissions,
+    TenantCluster,
+    Visibility,
+)
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.planned import Condition, Truth
@@ -64,14 +71,14 @@ def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
     ]
 
 
-def dpu_mapping(infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...]) -> NodeMapping:
+def dpu_mapping(infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Obj]) -> NodeMapping:
     """Map the DPUs to hosts as the operator does: a DPU keeps the host that it already serves."""
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
     return map_nodes(members, tenant=tenant, env_overrides=infra.env_overrides, current=current)
 
 
 def _image(
-    infra: InfraCluster, tenant: TenantCluster, detection: Detection, members: tuple[Obj, ...]
+    infra: InfraCluster, tenant: TenantCluster, detection: Detection, members: Evaluated[Obj]
 ) -> tuple[CheckResult, str]:
     """Check that the DPUs run an image of the tenant's release, or that one is known."""
     running = infra.live.get(daemon_set_ref(infra.namespace))
@@ -85,7 +92,7 @@ def _image(
 
 
 def _hosts(
-    infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...], mapping: NodeMapping
+    infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Obj], mapping: NodeMapping
 ) -> tuple[CheckResult, str]:
     """Check that each DPU has a host. The hosts' label is not required, because the hand-over adds it later."""
     if mapping.entries and not mapping.unknown and not ordinary_workers(tenant, set(mapping.tenant_nodes.values())):
@@ -146,7 +153,7 @@ def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[Chec
     return [tenant_line("drains", CheckResult.OK, message)]
 
 
-def _mtu(members: Sequence[Obj], tenant: TenantCluster) -> list[CheckLine]:
+def _mtu(members: Evaluated[Obj], tenant: TenantCluster) -> list[CheckLine]:
     """Check that the tenant's packets fit the MTU of each DPU whose agent has reported it."""
     mtu = underlay.tenant_mtu(tenant)
     reports = {name_of(node): report for node in members if (report := underlay.report_of(node)) and report.bridge_mtu}

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dpu_operator.commands.check.plan import next_image
 from dpu_operator.commands.check.plan.prerequisites import tenant_line
 from dpu_operator.model.checks import CheckLine, CheckResult
-from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
 from dpu_operator.model.fields import is_ready, name_of, text_at
 from dpu_operator.model.image_references import LookupNeeded
 from dpu_operator.model.kinds import Obj
@@ -138,7 +138,7 @@ def _name(minor: Minor) -> str:
     return f"{minor[0]}.{minor[1]}"
 
 
-def _hosts(infra: InfraCluster, members: Sequence[Obj], release: str) -> tuple[CheckResult, str]:
+def _hosts(infra: InfraCluster, members: Evaluated[Obj], release: str) -> tuple[CheckResult, str]:
     """Describe how the DPUs will be updated, or name one that is down and would miss the update."""
     live = infra.live.get(daemon_set_ref(infra.namespace))
     if live is not None and running_release(live) == release and not is_rolling(live):
