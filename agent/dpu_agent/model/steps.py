@@ -42,7 +42,11 @@ class TriggerUdev:
 
 @dataclass(frozen=True, slots=True)
 class SetOffload:
-    """Set `other_config:hw-offload`, and record the running ovs-vswitchd, which needs a restart to apply it."""
+    """Set `other_config:hw-offload`.
+
+    ovs-vswitchd reads it only when it starts. So the step also records which process is running, and a later plan can
+    see whether that has been restarted.
+    """
 
     enabled: bool
 

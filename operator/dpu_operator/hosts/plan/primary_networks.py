@@ -52,7 +52,8 @@ def obstacles(side: HostSide, functions: int) -> Iterator[Problem]:
         yield host_problem(
             f"ovnkube on {listed(others, 10)} would also request {functions} management functions, because of the "
             f"label {_SMART_NIC}.",
-            f"Give those nodes that many, then set {COUNT_KEY} in {OFFLOAD_REF} yourself and run this again.",
+            f"Give each of those nodes {functions} management functions in its SR-IOV policy. Then set {COUNT_KEY} to "
+            f"{functions} in {OFFLOAD_REF}, and run this again.",
         )
 
 

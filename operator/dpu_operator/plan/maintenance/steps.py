@@ -256,7 +256,8 @@ def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterabl
     )
     if ours and before == "true" and cordoned:
         body = {"metadata": _same(host) | {"annotations": {CORDONED_BEFORE: _AGAIN}}}
-        yield Patch(Ref(NODE, None, name_of(host)), body, "It was cordoned before its maintenance.", in_tenant=True)
+        again = "The host must be cordoned again after its NodeMaintenance is deleted, because it was cordoned before."
+        yield Patch(Ref(NODE, None, name_of(host)), body, again, in_tenant=True)
         return
     if ours:
         for each in ours:

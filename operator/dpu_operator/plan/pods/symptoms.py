@@ -206,7 +206,9 @@ SYMPTOMS = (
         "Set external_ids:bridge-uplink on the bridge, as dpu-agent does: see `dpu-agent status` on that DPU",
     ),
     _failure(
-        r"bridge for interface failed|Link not found", "the DPU lacks the bridge or interface of its gateway", _AGENT
+        r"bridge for interface failed|Link not found",
+        "ovnkube cannot find its gateway bridge, or that bridge's interface, on the DPU",
+        _AGENT,
     ),
     _failure(
         r"failed to start the node certificate manager: the provided node name",

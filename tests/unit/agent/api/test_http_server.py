@@ -240,13 +240,17 @@ def test_non_loopback_address_is_rejected(listen):
 
 
 @pytest.mark.parametrize(
-    "listen", ["", "x", "127.0.0.1:", "127.0.0.1:0", "127.0.0.1:65536", "localhost:80", ":-1", "1:²"]
+    ("listen", "message"),
+    [
+        *((each, f"{each!r} has no valid port.") for each in ("", "x", "127.0.0.1:", ":0", ":65536", ":-1", "1:²")),
+        ("localhost:80", "'localhost' is not an IP address."),
+    ],
 )
-def test_invalid_address_is_rejected_with_hint(listen):
+def test_invalid_address_is_rejected_with_a_valid_example(listen, message):
     with pytest.raises(UserError) as caught:
         parse_address(listen)
-    assert caught.value.message.endswith(".")
-    assert caught.value.hint.endswith(".")
+    assert caught.value.message == message
+    assert parse_address(caught.value.hint.partition("for example ")[2].rstrip(".")) == Address()
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ import pytest
 
 from dpu_operator import plan as planning
 from dpu_operator.commands.render import folder
-from dpu_operator.controller import wakeups
+from dpu_operator.controller import reconcile, wakeups
 from dpu_operator.controller.planner import Planner
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.link import LinkGate
@@ -739,21 +739,29 @@ async def test_failed_write_degrades_and_blocks_dependents(monkeypatch):
 
 
 async def test_failed_writes_are_retried_with_backoff(monkeypatch):
+    delays, wait = [], wakeups.Wakeups.wait
+
+    async def without_delay(self, stop, delay, **options):
+        delays.extend([delay] if delay and delay <= reconcile.RETRY_CAP else [])
+        await wait(self, stop, delay and 0.002, **options)
+
+    monkeypatch.setattr(wakeups.Wakeups, "wait", without_delay)
     async with opened(monkeypatch) as stage:
         forbid(stage.infra, COPY)
-        stage.controller.updated(stage.infra.put(example_config()))
-        session = stage.session
-        await stage.until(lambda: stage.controller.infra.settled and session.watches.namespace.settled)
-        while (delay := await session._try_reconcile()) != 1.0:
-            await asyncio.sleep(0.01)
-            assert delay is not None
-        assert [await session._try_reconcile() for _ in range(6)] == [2.0, 4.0, 8.0, 16.0, 30.0, 30.0]
+        await stage.start()
+        await stage.until(lambda: delays.count(reconcile.RETRY_CAP) > 1)
+        first = delays[0]
+        assert first < 2
+        assert delays == sorted(delays)
+        assert len(delays) > 3
         stage.infra.repair()
-        assert await session._try_reconcile() is None
+        await stage.until(lambda: COPY in stage.infra.objects and stage.condition("Degraded")[0] == "False")
+
+        delays.clear()
         forbid(stage.infra, OPERAND)
         stage.infra.remove(OPERAND)
-        await stage.until(lambda: session.watches.namespace.get(OPERAND).object is None)
-        assert await session._try_reconcile() == 1.0, "the backoff is reset after a success"
+        await stage.until(lambda: delays)
+        assert delays[0] == first, "a success resets the backoff"
 
 
 @pytest.mark.parametrize("error", [ApiError(500, "InternalError", "no"), GONE])

@@ -14,6 +14,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete, Truth
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan import plan
+from dpu_operator.plan.tenant import ovnkube_conf
 from tests.unit.operator.plan.ovnkube import release_tenants
 from tests.unit.operator.plan.worlds import example_infra, has_problem_and_hint
 
@@ -288,16 +289,16 @@ PIECES = (
     ],
 )
 def test_long_value_does_not_take_quadratic_time(key, name, before, piece):
-    """A value of more than a quarter of a megabyte is not parsed at all."""
+    """Four times the length may take 16 times as long in a quadratic parser. Both lengths are within the limits."""
 
-    def spent(tenant):
+    def spent(length):
+        obj = copy.deepcopy(TENANTS["4.20"].object(key))
+        obj["data"][name] = before + piece * (length // len(piece)) + obj["data"][name]
+        objects = {**TENANTS["4.20"].objects, key: Seen(Visibility.PRESENT, obj)}
         began = time.process_time()
-        plan(INFRA, tenant, tree=TREE)
+        plan(INFRA, dataclasses.replace(TENANTS["4.20"], objects=objects), tree=TREE)
         return time.process_time() - began
 
-    obj = copy.deepcopy(TENANTS["4.20"].object(key))
-    assert obj is not None
-    obj["data"][name] = before + piece * (2**16 // len(piece)) + obj["data"][name]
-    huge = dataclasses.replace(TENANTS["4.20"], objects={**TENANTS["4.20"].objects, key: Seen(Visibility.PRESENT, obj)})
-    spent(TENANTS["4.20"])
-    assert spent(huge) < 300 * spent(TENANTS["4.20"])
+    longest = ovnkube_conf.LONGEST * 3 // 4
+    # Each length is new, because parsed values are cached.
+    assert min(spent(longest - extra) for extra in (0, 20)) < 10 * max(spent(longest // 4 - extra) for extra in (0, 20))

@@ -64,7 +64,7 @@ def _image(
     infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str, unread: Sequence[str]
 ) -> tuple[CheckResult, str]:
     if not _serves(detection, minor_of(release) or (0, 0)):
-        return CheckResult.UNKNOWN, "This is checked for a release in which DPUs can serve their hosts."
+        return CheckResult.UNKNOWN, "Skipped, because DPUs can't serve their hosts in that release."
     return next_image.next_image(infra, tenant, detection, release, unread=unread)
 
 
