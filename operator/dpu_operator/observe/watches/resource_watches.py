@@ -1,4 +1,36 @@
-"""Observes both clusters for one OVNKubeConfig, and provides the input of its plan."""
+"""Observes both clusters for one OVNKubeConfig, and provides the input of its plan.
+
+The watches in the resource's namespace run from its creation until `close`. Those in the tenant come and go with its
+kubeconfig. Two rules explain most of this module: a tenant that can't be read keeps its last known objects, so that a
+plan deletes nothing, and objects of two different clusters are never mixed.
+
+| state | `tenant` | `tenant_cluster()` returns | ends when |
+| --- | --- | --- | --- |
+| no kubeconfig yet | None | nothing seen | the Secret has a usable one → starting |
+| starting | set | `_before`; once the cluster is identified, what has been listed too | all is listed → watching |
+| watching | set | the watches' objects, also while the server is down | see below |
+| kubeconfig rejected | None | `_before`, with the reason | the Secret has a usable one → starting |
+| over budget | set | nothing seen, with `_violation` | the next `refresh` → suspended |
+| suspended | None | the same | `SUSPENSION` has passed, or the kubeconfig changes → starting |
+| stopped | None | `_before` | the loop runs again, for a deletion that drains hosts → starting |
+
+While `tenant` is set, a new kubeconfig or `spec.tenantNamespace` leads to starting, an unusable kubeconfig to rejected,
+too much data to over budget, and `close_tenant` to stopped. `_before` is the last snapshot of the closed watches. It is
+not used if the new ones turn out to read another cluster or namespace.
+
+Callbacks only record what has happened and wake the reconcile loop. Closing watches must be awaited, so it is left to
+`refresh`, which only that loop calls. No lock is needed, and the tenant is never replaced between a snapshot and the
+writes that are planned from it. The one exception closes nothing: `_secret_changed` starts the very first watches.
+
+Each reconcile calls, in this order:
+
+1. `refresh`, which makes the transitions above.
+2. `wait_for_responses`, so that a restart does not report what it has not read yet.
+3. `infra_cluster` and `tenant_cluster`, for the plan.
+4. `want`. The plan decides what else is observed: it knows the tenant's topology, the hosts that are being drained, and
+   the images to look up. The loop waits for those responses too, and plans again.
+5. `want_to_report`, after the writes, for what only the status needs.
+"""
 
 import asyncio
 import dataclasses
@@ -73,7 +105,7 @@ class WatchContext(Protocol):
 
 
 class ResourceWatches:
-    """All watches of one resource. The tenant's last known state survives a change of its credential.
+    """All watches of one resource. The module's docstring has their states.
 
     Args:
         controller: the state shared with the other resources.
@@ -116,6 +148,7 @@ class ResourceWatches:
         self._readings: dict[str, tuple[Seen, credentials.Reading]] = {}
         self._since = self._tenant_since = self._time()
         self._before = UNSEEN_TENANT
+        """The last snapshot of the previous watches."""
         self._violation = ""
         """How the current watches exceeded the tenant's budget. Cleared when `refresh` has closed them."""
         self._suspended_until = 0.0
