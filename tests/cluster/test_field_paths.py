@@ -5,6 +5,7 @@ does not say which kind an object has. A path is therefore accepted if it exists
 """
 
 import ast
+import re
 from collections import defaultdict
 from pathlib import Path
 
@@ -17,8 +18,30 @@ SOURCE = Path(dpu_operator.__file__).parent
 READERS = {"dig", "text_at", "list_at", "map_at"}
 FREE_KEYS = None
 """Stands for a key that the source computes, and in a schema for the keys of a map such as `labels`."""
-MORE_DEFINITIONS = ()
-WITHOUT_SCHEMA = {}
+FIELD = re.compile(r"[a-z][A-Za-z0-9]*")
+"""The form of a field's name. Other keys are labels, variables or headers."""
+NOT_KUBERNETES = ("registry", "kube/kubeconfig")
+MORE_DEFINITIONS = tuple(
+    f"payload-manifests/crds/0000_{name}.crd.yaml"
+    for name in (
+        "80_machine-config_01_machineosconfigs",
+        "80_machine-config_01_machineosbuilds",
+        "10_config-operator_01_images",
+    )
+)
+WITHOUT_SCHEMA = {
+    "SR-IOV": "altNames deviceID disablePlugins featureGates interfaces lastSyncError linkAdminState linkSpeed "
+    "linkType mac nicSelector numVfs pciAddress pfNames resourceName rootDevices syncStatus totalvfs vendor",
+    "NMState": "currentState desiredState ipv4 vlan",
+    "NodeMaintenance": "lastError",
+    "AdminNetworkPolicy": "pods",
+    "Ignition": "append compression contents dropins enabled files ignition mask overwrite passwd storage "
+    "systemd units",
+    "CNI": "plugins uplink",
+    "tokens and their keys": "keys kid serviceaccount",
+    "OpenShift's annotations": "temporary",
+    "our own data": "agent app cause ovnkube since tested",
+}
 """Keys of documents that no available schema describes, by document."""
 
 
@@ -66,7 +89,11 @@ def path_of(node):
         tree, keys = node.func.value, node.args[:1]
     else:
         return []
-    return [*path_of(tree), *(key.value if isinstance(key, ast.Constant) else FREE_KEYS for key in keys)]
+    return [*path_of(tree), *(field_of(key) for key in keys)]
+
+
+def field_of(key):
+    return key.value if isinstance(key, ast.Constant) and FIELD.fullmatch(str(key.value)) else FREE_KEYS
 
 
 def unknown_paths(source, schemas):
@@ -76,7 +103,7 @@ def unknown_paths(source, schemas):
         path = path_of(node)
         while path and path[0] is FREE_KEYS:
             del path[0]
-        # Only the keys after the last of those are left to check, and their parent is unknown.
+        # If a path leads into a document without a schema, its other keys can only be checked one by one.
         known = [key for key in path if key is not FREE_KEYS and key not in described_elsewhere]
         foreign = described_elsewhere.intersection(path)
         if path and not (all(schemas.has([key]) for key in known) if foreign else schemas.has(path)):
@@ -95,7 +122,7 @@ def schemas(installed):
 
 
 def test_every_path_in_the_source_exists_in_a_schema(schemas):
-    files = sorted(SOURCE.rglob("*.py"))
+    files = [file for file in SOURCE.rglob("*.py") if not str(file.relative_to(SOURCE)).startswith(NOT_KUBERNETES)]
     unknown = [
         f"{file.relative_to(SOURCE)}:{line}: {path}"
         for file in files

@@ -15,7 +15,7 @@ _WORDS = re.compile(r"(?:y|n|yes|no|on|off|true|false|null)", re.IGNORECASE)
 """Strings that some YAML parsers read as a boolean or null."""
 _LINE = r"[\t -~\xa1-\u061b\u061d-\u200d\u2010-\u2027\u202f-\u2065\u206a-\ud7ff]"
 """The characters allowed in a block scalar. Blocks have no escapes, so tab is the only `CONTROL` character allowed."""
-_BLOCK = re.compile(rf"(?=[^\s#]){_LINE}+(?:\n{_LINE}*)*")
+_BLOCK = re.compile(rf"(?=\S){_LINE}+(?:\n{_LINE}*)*")
 _UNSEEN = re.compile(rf"{CONTROL.pattern}|[\xa0\ufeff]")
 """Characters that JSON leaves unescaped but YAML must escape. YAML treats some of them as line breaks."""
 

@@ -75,7 +75,7 @@ async def _select(clusters: Observer, selector: str | None) -> list[str]:
     seen = await clusters.observe()
     names = sorted(seen.dpus if seen.infra else seen.marked_hosts, key=natural)
     if selector is None:
-        console.warn(*(each.message for each in seen.plan.obstacles if not each.host and seen.plan.objects))
+        console.warn(*(each.message for each in seen.plan.obstacles if not each.node and seen.plan.objects))
     else:
         matching = await clusters.matching(selector)
         names = [name for name in names if name in matching]

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from dpu_operator.model.clusters import OvnNetwork, TenantCluster, TenantKey, Visibility
+from dpu_operator.model.clusters import Evaluated, OvnNetwork, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted, listed
@@ -28,7 +28,7 @@ class Facts:
     """What features are detected from. `mapped` has the tenant node of each DPU, even if it is not handed over yet."""
 
     tenant: TenantCluster
-    dpus: tuple[Obj, ...]
+    dpus: Evaluated[Obj]
     mapped: Mapping[str, str]
     env_overrides: Obj | None
     management_functions: int | None = None

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
+from dpu_operator.model.clusters import Evaluated, Seen, TenantCluster, Visibility
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
@@ -101,7 +101,7 @@ class NodeMapping:
 
 
 def map_nodes(
-    dpus: tuple[Obj, ...],
+    dpus: Evaluated[Obj],
     *,
     tenant: TenantCluster,
     env_overrides: Seen,
@@ -145,7 +145,7 @@ def map_nodes(
 
 
 def _claims(
-    dpus: tuple[Obj, ...], env_overrides: Seen, findings: Mapping[str, MacMatch], current: Mapping[str, Assignment]
+    dpus: Evaluated[Obj], env_overrides: Seen, findings: Mapping[str, MacMatch], current: Mapping[str, Assignment]
 ) -> dict[str, MappedNode | Problem]:
     """Return the tenant node that each DPU claims, or why it has none. The tenant's nodes are not checked yet."""
     explicit = {name_of(dpu): _explicit_claim(dpu, env_overrides) for dpu in dpus}
@@ -337,7 +337,7 @@ def _with_proposal(
 
 
 def _remarks(
-    dpus: tuple[Obj, ...], entries: Mapping[str, MappedNode], findings: Mapping[str, MacMatch], env_overrides: Seen
+    dpus: Evaluated[Obj], entries: Mapping[str, MappedNode], findings: Mapping[str, MacMatch], env_overrides: Seen
 ) -> dict[str, str]:
     """Return warnings about mapped DPUs whose sources disagree."""
     remarks: dict[str, str] = {}

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from dpu_operator.model import image_references
-from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
+from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import dig, list_at, map_at, text_at
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import Obj
@@ -151,7 +151,7 @@ def _infra_reason(infra: InfraCluster) -> tuple[str]:
     return (f"infra runs {version}" if version else "infra's own release is not known",)
 
 
-def architectures(nodes: tuple[Obj, ...]) -> set[str]:
+def architectures(nodes: Evaluated[Obj]) -> set[str]:
     """Return the CPU architectures of these nodes, as GOARCH values such as `arm64`."""
     found = {
         text_at(node, "status", "nodeInfo", "architecture")

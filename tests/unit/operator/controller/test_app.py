@@ -233,7 +233,7 @@ def served(monkeypatch):
         return made[0]
 
     monkeypatch.setattr(app, "Leader", Leader)
-    monkeypatch.setattr(app, "Served", make)
+    monkeypatch.setattr(app, "KopfWatchdog", make)
     monkeypatch.setattr(app, "RESTART_DELAY", 0)
     return made
 

@@ -93,7 +93,7 @@ def test_several_files_are_merged(tmp_path):
     paths = os.pathsep.join([str(tmp_path / "missing"), first, second])
     assert (admin_access(paths).host, admin_access(paths).token) == ("a.example:6443", "token-a")
     assert (admin_access(paths, "b").host, admin_access(paths, "b").token) == ("b.example:6443", "token-b")
-    with pytest.raises(UserError, match=r"There is no context 'c'\. Use one of these: a, b\."):
+    with pytest.raises(UserError, match=r"There is no context 'c'\. Use one of these: a and b\."):
         admin_access(paths, "c")
 
 

@@ -269,10 +269,10 @@ def test_unreadable_login_is_reported_with_its_registry():
     }
     complete = {"d.example": {}, "e.example": {"auth": "", "email": "x"}, "quay.io": packed("me", "x")}
     assert parse_logins(secret(broken | complete)).problem == (
-        "the pull secret's entry for a.example, b.example, c.example can't be read"
+        "the pull secret's entry for a.example, b.example and c.example can't be read"
     )
     assert parse_logins(secret(broken | complete | {"f.example": 5})).problem.endswith(
-        "c.example and others can't be read"
+        "c.example and 1 more can't be read"
     )
     assert parse_logins(secret(complete)).problem == ""
 

@@ -65,7 +65,7 @@ def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
     )
     return [
         tenant_line("release", release, detection.message),
-        tenant_line("hosts", *_hosts(infra, tenant, members, dpu_mapping(infra, tenant, members))),
+        tenant_line("hosts", *_hosts(infra, tenant, dpu_mapping(infra, tenant, members))),
         tenant_line("image", *_image(infra, tenant, detection, members)),
         *_mtu(members, tenant),
     ]
@@ -91,9 +91,7 @@ def _image(
     return CheckResult.UNKNOWN, f"{image.message} The operator also searches registries."
 
 
-def _hosts(
-    infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Obj], mapping: NodeMapping
-) -> tuple[CheckResult, str]:
+def _hosts(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping) -> tuple[CheckResult, str]:
     """Check that each DPU has a host. The hosts' label is not required, because the hand-over adds it later."""
     if mapping.entries and not mapping.unknown and not ordinary_workers(tenant, set(mapping.tenant_nodes.values())):
         return CheckResult.MISSING, (
@@ -101,7 +99,7 @@ def _hosts(
             "can't run. Add at least one worker without a DPU, preferably two."
         )
     if {problem.reason for problem in mapping.problems.values()} == {Reason.TENANT_NODE_NOT_LABELLED}:
-        every = "The DPU has" if len(members) == 1 else f"All {len(members)} DPUs have"
+        every = "The DPU has" if pool_state.size(infra) == 1 else f"All {pool_state.size(infra)} DPUs have"
         return CheckResult.OK, f"{every} a host. Hand each host over once its DPU is configured."
     facts = {dpu: as_fact(problem) for dpu, problem in (*mapping.changing.items(), *mapping.problems.items())}
     found = nodes_mapped.condition(infra, facts, mapping, Desired())
@@ -148,7 +146,7 @@ def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[Chec
     members = pool_state.members(infra.pool.object, infra.nodes)
     if why := drain_gate_ready.never_drained(members):
         return [tenant_line("drains", CheckResult.MISSING, why)]
-    note = drain_gate_ready.queue_note(infra, len(members), settings.max_unavailable)
+    note = drain_gate_ready.queue_note(infra, pool_state.size(infra), settings.max_unavailable)
     message = f"The operator may drain hosts before their DPUs go down. {note}".strip()
     return [tenant_line("drains", CheckResult.OK, message)]
 
@@ -214,7 +212,7 @@ def _dpus(infra: InfraCluster) -> tuple[CheckResult, str]:
         return CheckResult.MISSING, problem.message
     if machine := pool_state.stuck_machine(infra, infra.pool.object):
         return CheckResult.MISSING, f"{machine} {pool_state.SEE_DAEMON}"
-    are = "1 node is a DPU" if len(members) == 1 else f"{len(members)} nodes are DPUs"
+    are = "1 node is a DPU" if pool_state.size(infra) == 1 else f"{pool_state.size(infra)} nodes are DPUs"
     known = infra.infra_ovnkube.visibility in (Visibility.PRESENT, Visibility.ABSENT)
     alone = ", and infra's own ovnkube-node does not run there" if known else ""
     return CheckResult.OK, f"{are}{alone}. {outsider}".rstrip()

@@ -148,9 +148,9 @@ def _hosts(infra: InfraCluster, members: Evaluated[Obj], release: str) -> tuple[
         return CheckResult.MISSING, (
             f"{down[0]} is not Ready. It can't be updated, and may delay the others by ten minutes. Repair it first."
         )
-    at_once, unreadable = max_unavailable(infra.pool.object, len(members))
+    at_once, unreadable = max_unavailable(infra.pool.object, pool_state.size(infra))
     then = f"then {at_once} at a time" if at_once > 1 else "then one after the other"
     return CheckResult.OK, (
-        f"{len(members)} DPUs restart their ovnkube: one first, {then}, the next when the previous ones serve "
-        f"their hosts. The rollout stops at the first DPU that fails. {unreadable}"
+        f"{pool_state.size(infra)} DPUs restart their ovnkube: one first, {then}, the next when the previous ones "
+        f"serve their hosts. The rollout stops at the first DPU that fails. {unreadable}"
     ).rstrip()

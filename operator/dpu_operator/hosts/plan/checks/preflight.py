@@ -90,7 +90,7 @@ def before_take_back(host: HostState, placement: Placement) -> list[CheckLine]:
 def preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Iterator[Finding]:
     """Check that the node is eligible as a host, and that `hosts prepare` has nothing left to do for it."""
     # A host that is mapped but not among the plan's hosts has an obstacle of its own, or the whole tenant has one.
-    obstacles = [each for each in plan.obstacles if each.host == host.name or not (each.host or plan.objects)]
+    obstacles = [each for each in plan.obstacles if each.node == host.name or not (each.node or plan.objects)]
     obstacles += unserved(plan.objects, host.side)
     if obstacles:
         yield from (failed(obstacle.message) for obstacle in obstacles)

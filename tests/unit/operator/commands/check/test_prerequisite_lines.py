@@ -49,7 +49,7 @@ def test_every_line_is_ok_if_nothing_is_missing():
 def test_pod_admission_is_read_from_namespace_labels(labels, state):
     space = {"metadata": {"name": NAMESPACE, "labels": labels}}
     found = lines(infra(namespace_object=Seen(Visibility.PRESENT, space)))["namespace"]
-    assert found.state is state
+    assert found.result is state
     assert (state is CheckResult.OK) or f"{admission.ENFORCE}=privileged`" in found.message
 
 
@@ -61,7 +61,7 @@ def test_pool_of_another_resource_is_reported():
         "status": healthy_infra.config["status"],
     }
     found = lines(dataclasses.replace(healthy_infra, others=(other,), live={}))["pool"]
-    assert found.state is CheckResult.MISSING
+    assert found.result is CheckResult.MISSING
     assert "OVNKubeConfig b/a uses the pool" in found.message
 
 
@@ -86,7 +86,7 @@ def test_pool_that_would_block_updates_is_reported(status, state, expected):
     pool = copy.deepcopy(infra().pool.object) or {}
     pool["status"] = status | {"observedGeneration": pool["metadata"].get("generation", 0)}
     found = lines(infra(pool=Seen(Visibility.PRESENT, pool)))["pool"]
-    assert found.state is state
+    assert found.result is state
     assert expected in found.message
 
 
@@ -97,7 +97,7 @@ def test_reported_mtu_is_compared_with_the_tenants(mtu, state):
         report = NodeReport(Agent.READY, boot_id=node["status"]["nodeInfo"]["bootID"], bridge_mtu=mtu)
         node["metadata"]["annotations"].update(report.to_annotations())
     by_name = {line.name: line for line in prerequisites.tenant_lines(world, healthy().tenant)}
-    assert by_name["MTU"].state is state
+    assert by_name["MTU"].result is state
     assert "1458" in by_name["MTU"].message
 
 
@@ -110,7 +110,7 @@ def test_pool_and_pull_secret_are_only_for_openshift():
     without_dpus = lines(dataclasses.replace(plain, nodes=()))["DPUs"]
     assert "kubectl label node <DPU> node-role.kubernetes.io/dpu=" in without_dpus.message
     wrong = {**plain.config, "spec": {**plain.spec, "poolName": "control-plane"}}
-    assert lines(dataclasses.replace(plain, config=wrong))["pool"].state is CheckResult.MISSING
+    assert lines(dataclasses.replace(plain, config=wrong))["pool"].result is CheckResult.MISSING
 
 
 def test_unreadable_object_is_unknown_not_missing():
@@ -164,7 +164,7 @@ def test_host_is_required_but_its_label_is_not():
     for node in tenant.nodes:
         node["metadata"]["labels"].pop(DPU_HOST_LABEL, None)
     found = {line.name: line for line in prerequisites.tenant_lines(infra(), tenant)}["hosts"]
-    assert (found.state, "once its DPU is configured" in found.message) == (CheckResult.OK, True)
+    assert (found.result, "once its DPU is configured" in found.message) == (CheckResult.OK, True)
     fewer = dataclasses.replace(tenant, nodes=tuple(node for node in tenant.nodes if name_of(node) != "dpu-host-0"))
     found = {line.name: line for line in prerequisites.tenant_lines(infra(), fewer)}["hosts"]
-    assert (found.state, "has no such node" in found.message) == (CheckResult.MISSING, True)
+    assert (found.result, "has no such node" in found.message) == (CheckResult.MISSING, True)

@@ -62,7 +62,7 @@ def infra_at_release(release, **spec):
 )
 def test_unsupported_release_on_the_path_is_reported(tenant, release, state, expected):
     found = lines(release, tenant)["upgrade"]
-    assert (found.state, expected in found.message) == (state, True), found.message
+    assert (found.result, expected in found.message) == (state, True), found.message
 
 
 @pytest.mark.parametrize(
@@ -109,15 +109,15 @@ def test_release_that_is_not_offered_is_reported(field):
 
 
 def test_image_needs_the_release_in_the_infra_cluster():
-    assert lines("4.21.0", infra=infra_at_release("4.21.0"))["next image"].state is CheckResult.OK
+    assert lines("4.21.0", infra=infra_at_release("4.21.0"))["next image"].result is CheckResult.OK
     late = lines("4.21.0", infra=infra_at_release("4.20.3"))["next image"]
-    assert late.state is CheckResult.UNKNOWN
+    assert late.result is CheckResult.UNKNOWN
     assert "upgrade infra first" in late.message
 
 
 def test_image_override_would_stay():
     found = lines("4.21.0", infra=infra_at_release("4.21.0", ovnKubeImage="example.com/ovnkube:v1"))["next image"]
-    assert found.state is CheckResult.MISSING
+    assert found.result is CheckResult.MISSING
     assert "spec.ovnKubeImage is set to example.com/ovnkube:v1" in found.message
 
 
@@ -155,20 +155,20 @@ LOOKUP_4_21 = Lookup(digest="sha256:" + 64 * "a", digests={"arm64": "sha256:" + 
 def test_image_override_must_match_the_target_release(lookup, release, state):
     infra = with_lookup(lookup, infra_at_release("4.20.3", ovnKubeImage=OVERRIDE))
     found = lines(release, infra=infra)["next image"]
-    assert found.state is state, found.message
+    assert found.result is state, found.message
     assert OVERRIDE.partition(":")[0] in found.message
 
 
 def test_installation_image_override_would_stay():
     infra = dataclasses.replace(infra_at_release("4.21.0"), images={"ovnkube": OVERRIDE})
     found = lines("4.21.0", infra=infra)["next image"]
-    assert (found.state, "RELATED_IMAGE_OVNKUBE" in found.message) == (CheckResult.MISSING, True)
+    assert (found.result, "RELATED_IMAGE_OVNKUBE" in found.message) == (CheckResult.MISSING, True)
 
 
 def test_newer_infra_gets_no_upgrade_advice():
     not_found = Lookup(problem="quay.io: image not found.")
     found = lines("4.21.0", infra=with_lookup(not_found, infra_at_release("4.22.0")))["next image"]
-    assert (found.state, "upgrade infra" in found.message) == (CheckResult.MISSING, False)
+    assert (found.result, "upgrade infra" in found.message) == (CheckResult.MISSING, False)
 
 
 def test_multi_arch_release_needs_no_registry_lookup():
@@ -177,7 +177,7 @@ def test_multi_arch_release_needs_no_registry_lookup():
     dead = Lookup(problem="quay.io: timed out.", unavailable=True)
     for infra in (infra_at_release("4.20.3"), with_lookup(dead, infra_at_release("4.20.3"))):
         found = lines("4.21.0", tenant, infra)["next image"]
-        assert (found.state, "tenant's own images" in found.message) == (CheckResult.OK, True)
+        assert (found.result, "tenant's own images" in found.message) == (CheckResult.OK, True)
 
 
 def test_rollout_pace_and_unready_dpus_are_reported():
@@ -185,7 +185,7 @@ def test_rollout_pace_and_unready_dpus_are_reported():
     for node in infra.nodes:
         node["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     healthy_line = lines("4.21.0", infra=infra)["next hosts"]
-    assert healthy_line.state is CheckResult.OK
+    assert healthy_line.result is CheckResult.OK
     assert healthy_line.message.startswith(
         "3 DPUs restart their ovnkube: one first, then one after the other, the next when"
     )
@@ -194,7 +194,7 @@ def test_rollout_pace_and_unready_dpus_are_reported():
     assert "one first, then 2 at a time" in lines("4.21.0", infra=infra)["next hosts"].message
     infra.nodes[1]["status"]["conditions"][0]["status"] = "Unknown"
     unavailable_line = lines("4.21.0", infra=infra)["next hosts"]
-    assert unavailable_line.state is CheckResult.MISSING
+    assert unavailable_line.result is CheckResult.MISSING
     assert "dpu-1 is not Ready" in unavailable_line.message
 
 

@@ -64,7 +64,7 @@ def infra(monkeypatch, tmp_path):
 
 
 DELETION_PLAN = (
-    f"In the infra cluster {SERVER} this deletes tenant-1/cluster, tenant-2/cluster. Each of their DPUs reboots.\n"
+    f"In the infra cluster {SERVER} this deletes tenant-1/cluster and tenant-2/cluster. Each of their DPUs reboots.\n"
 )
 
 

@@ -175,8 +175,8 @@ def test_policy_that_takes_all_vfs_is_an_obstacle(clusters):
     clusters.tenant.put(policy("storage", {"node-role.kubernetes.io/worker": ""}, {"vendor": "15b3"}))
     found = clusters.plan()
     assert policies(found) == {}
-    assert [obstacle.host for obstacle in found.obstacles] == list(HOSTS)
-    assert "delete" not in found.obstacles[0].remedy, "other nodes may use its functions"
+    assert [obstacle.node for obstacle in found.obstacles] == list(HOSTS)
+    assert "delete" not in found.obstacles[0].hint, "other nodes may use its functions"
 
 
 @pytest.mark.parametrize(
@@ -185,7 +185,7 @@ def test_policy_that_takes_all_vfs_is_an_obstacle(clusters):
 def test_policy_can_select_the_port_by_any_field(clusters, nic):
     clusters.cards(HOSTS[0], port(altNames=["enp3s0f0"]))
     clusters.tenant.put(policy("storage", {"kubernetes.io/hostname": HOSTS[0]}, nic))
-    assert [obstacle.host for obstacle in clusters.plan().obstacles] == [HOSTS[0]]
+    assert [obstacle.node for obstacle in clusters.plan().obstacles] == [HOSTS[0]]
 
 
 @pytest.mark.parametrize(
@@ -250,7 +250,7 @@ def test_unserved_type_is_named_with_its_operator(clusters):
     side = dataclasses.replace(side, unserved=frozenset({ref_of(one(found, SRIOV_CONFIG)).kind}))
     (missing,) = unserved(found.objects, side)
     assert "SriovOperatorConfig" in missing.what
-    assert missing.remedy.startswith("Install the SR-IOV Network Operator")
+    assert missing.hint.startswith("Install the SR-IOV Network Operator")
 
 
 # the cards
@@ -273,7 +273,7 @@ def test_unusable_card_blocks_only_its_host(clusters, ports, what, remedy):
     clusters.cards("dpu-host-1", *ports)
     found = clusters.plan()
     (obstacle,) = found.obstacles
-    assert (obstacle.host, what in obstacle.what, remedy in obstacle.remedy) == ("dpu-host-1", True, True)
+    assert (obstacle.node, what in obstacle.what, remedy in obstacle.hint) == ("dpu-host-1", True, True)
     assert clusters.apply(found) == {}
     assert HOST_LABEL not in clusters.tenant.objects[Ref(NODE, None, "dpu-host-1")]["metadata"]["labels"]
 

@@ -32,7 +32,7 @@ def host_rejection(clusters, host):
     """Check that only this host is blocked, and return its obstacle's message."""
     found = clusters.plan()
     (obstacle,) = found.obstacles
-    assert obstacle.host == host
+    assert obstacle.node == host
     assert [each.name for each in found.hosts] == [name for name in HOSTS if name != host]
     labelled = {each["metadata"]["name"] for each in found.objects if each["kind"] == "Node"}
     assert labelled == set(HOSTS) - {host}

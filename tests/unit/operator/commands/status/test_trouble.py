@@ -52,7 +52,7 @@ def test_all_commands_report_the_same_cause(number):
 def test_healthy_world_has_no_trouble():
     seen = world()
     assert troubles(seen.infra()) == ()
-    assert _operator_status(seen.infra())[0].state is CheckResult.OK
+    assert _operator_status(seen.infra())[0].result is CheckResult.OK
     assert all(lines[-1] == "Nothing is broken." for lines in explained(seen))
 
 

@@ -284,12 +284,12 @@ LACKING = {
             IdentityMethod.BOOTSTRAP,
         ),
         "MayNotImpersonate",
-        "tenant-1/node-kubeconfig may not impersonate system:node:a, system:node:b, which",
+        "tenant-1/node-kubeconfig may not impersonate system:node:a and system:node:b, which",
     ),
     "may not impersonate many": (
         with_permissions(DpuPermissions(impersonate_nodes=False, refused=tuple("abcde")), IdentityMethod.BOOTSTRAP),
         "MayNotImpersonate",
-        "a, b, c and others, which",
+        "a, b, c and 2 more, which",
     ),
     "is the operator's own and may not impersonate": (
         with_permissions(

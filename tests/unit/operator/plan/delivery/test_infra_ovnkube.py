@@ -48,7 +48,7 @@ def line(world):
 def test_infra_ovnkube_on_a_dpu_is_reported(start, placed):
     world = with_pods(start(), **placed)
     found = line(world)
-    assert found.state is CheckResult.MISSING
+    assert found.result is CheckResult.MISSING
     assert "dpu-0" in found.message
     condition = world.condition("NodesMapped")
     assert (str(condition.status), condition.reason) == ("False", "InfraOvnKubeOnDpu")
@@ -73,4 +73,4 @@ def test_unreadable_infra_ovnkube_is_not_reported():
     world = healthy()
     hidden = dataclasses.replace(world.infra(), infra_ovnkube=Seen(Visibility.FORBIDDEN))
     found = next(each for each in infra_lines(hidden, Installed()) if each.name == "DPUs")
-    assert (found.state, found.message) == (CheckResult.OK, "3 nodes are DPUs.")
+    assert (found.result, found.message) == (CheckResult.OK, "3 nodes are DPUs.")

@@ -78,12 +78,12 @@ def test_all_outputs_agree(seed):
     lost = {record.host for record in records if not record.dpu}
 
     def outcomes(found):
-        return [(each.dpu, each.host, each.result, each.cause and each.cause.reason) for each in found]
+        return [(each.dpu, each.host, each.state, each.cause and each.cause.reason) for each in found]
 
     if seen.link.state is LinkState.UP:
         assert outcomes(tenant.records) == outcomes(records)
     else:  # the operator remembers the tenant's objects, and a command has never seen them
-        assert [each.result for each in tenant.records] == [each.result for each in records]
+        assert [each.state for each in tenant.records] == [each.state for each in records]
     assert set(written["dpus"]["unwell"]) == labels_in_metrics(plan, infra.now, "dpu_unwell", "dpu") == unhealthy
     assert labels_in_metrics(plan, infra.now, "host_without_dpu", "host") == lost
     warned = {note.node for note in plan.node_notes if note.warning}
@@ -102,7 +102,7 @@ def test_all_outputs_agree(seed):
     if unhealthy or lost:
         assert next(each for each in plan.conditions if each.type == "Degraded").status == "True"
         assert written["state"] != "Ready"
-        assert _operator_status(checked)[0].state is CheckResult.MISSING
+        assert _operator_status(checked)[0].result is CheckResult.MISSING
         assert not status.is_healthy(tenant)
 
     summary = health_summary([infra.config], [tenant])
@@ -137,7 +137,7 @@ def test_dpu_that_degrades_the_resource_is_unhealthy(event, reason):
 def test_missing_gate_has_a_grace_period():
     plan, tenant = after("gate is gone")
     assert not plan.counts.unwell
-    assert [(each.dpu, each.result) for each in tenant.records if each.cause] == [("dpu-3", State.CHANGING)]
+    assert [(each.dpu, each.state) for each in tenant.records if each.cause] == [("dpu-3", State.CHANGING)]
 
 
 def test_missing_gate_does_not_excuse_a_degraded_machine():

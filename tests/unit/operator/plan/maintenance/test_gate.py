@@ -91,11 +91,12 @@ def test_no_gates_without_a_dpu_or_an_image(infra):
 
 def test_dpu_leaving_the_pool_keeps_the_others_gates(infra):
     """Its gate pod stays in place, and a scaled-down ReplicaSet could delete any of the pods."""
-    assert [made["spec"]["replicas"] for made in gate.objects(infra, infra.nodes[1:])] == [3]
+    infra = dataclasses.replace(infra, nodes=infra.nodes[1:])
+    assert [made["spec"]["replicas"] for made in gate.objects(infra, infra.nodes)] == [3]
     gone = with_pods(infra, *(p for p in infra.gate_pods if p["spec"]["nodeName"] != "dpu-0"))
     ended = with_pods(infra, *gone.gate_pods, gate_pod(phase="Failed"))
     for left in (gone, ended):
-        assert [made["spec"]["replicas"] for made in gate.objects(left, infra.nodes[1:])] == [2]
+        assert [made["spec"]["replicas"] for made in gate.objects(left, infra.nodes)] == [2]
 
 
 @pytest.mark.parametrize(

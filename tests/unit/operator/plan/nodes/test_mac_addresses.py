@@ -102,7 +102,7 @@ def test_mac_addresses_of_two_nodes_are_ambiguous():
     for world in (tenant(dpu_host_0=M0, dpu_host_1=M0), tenant(dpu_host_0=M0, dpu_host_1=M1)):
         reason, message = problem(mapped(dpu("dpu-0", M0, M1), tenant=world))
         assert reason == "MacAddressAmbiguous"
-        assert "dpu-host-0, dpu-host-1" in message
+        assert "dpu-host-0 and dpu-host-1" in message
 
 
 def test_mac_address_of_two_dpus_maps_neither():

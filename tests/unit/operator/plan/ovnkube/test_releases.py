@@ -321,7 +321,7 @@ def test_note_names_a_bounded_number_of_flags():
     many = DpuSettings("", unknown=tuple(f"flag-{n}" for n in range(40)))
     (note,) = many.notes
     assert "--flag-0" in note
-    assert "and 30 others" in note
+    assert "and 30 more" in note
 
 
 @pytest.mark.parametrize("key", [TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.ROOT_CA])

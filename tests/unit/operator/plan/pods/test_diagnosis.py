@@ -14,7 +14,7 @@ def remedy(log_text, **known):
     symptom = symptoms.read(log_text)
     assert symptom.symptom is not None
     found = diagnose(symptom.symptom, symptom.words, ServedHost("dpu-host-1", **known), often=True)
-    return found.remedy if found else ""
+    return found.hint if found else ""
 
 
 def tenant_node(**annotations):

@@ -269,7 +269,7 @@ KNOWN = {
     "invalid dpu-node-lease-duration '40'": ("OvnKubeFailing", "lease"),
     "bridge for interface failed for br-ex1: failed to get uplink: Link not found": (
         "OvnKubeFailing",
-        "bridge or interface",
+        "gateway bridge",
     ),
     "failed to get uplink of br-ex: no such port": ("OvnKubeFailing", "which port of the DPU's bridge is the uplink"),
     "failed to start the node certificate manager: the provided node name cannot be empty": (

@@ -121,7 +121,7 @@ FAILURES = {
     ),
     "not mapped": (
         lambda w: (w.report(), w.annotate_dpu(DPU, **{"dpu.openshift.io/tenant-node": ""})),
-        "Hosts that can be handed over: dpu-host-1, dpu-host-2.",
+        "Hosts that can be handed over: dpu-host-1 and dpu-host-2.",
     ),
     "control plane": (lambda w: w.label(HOST, **{"node-role.kubernetes.io/master": ""}), "control plane node"),
     "node is a DPU": (lambda w: w.label(HOST, **{"network.operator.openshift.io/dpu": ""}), "treats it as a DPU"),

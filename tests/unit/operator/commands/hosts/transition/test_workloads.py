@@ -149,7 +149,7 @@ FINDINGS = {
     "budget used up": (lambda w: (deploy(w), budget(w, expected=2, desired=1, healthy=1)), WARNING, "has 1 healthy"),
     "two budgets": (
         lambda w: (deploy(w), *(budget(w, name, expected=2, desired=1, healthy=2) for name in "ab")),
-        WARNING, "select it: shop/a, shop/b",
+        WARNING, "select it: shop/a and shop/b",
     ),
 }  # fmt: skip
 HARMLESS = {

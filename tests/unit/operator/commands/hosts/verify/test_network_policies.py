@@ -50,7 +50,7 @@ class Restricted(Tenant):
 async def failure(kind, spec, *, check="worker", result=TIMED_OUT, forbidden=None):
     api = Restricted({check: result}, forbidden)
     api.objects[kind] = [{"kind": kind.kind, "metadata": {"name": "strict"}, "spec": spec}]
-    (line,) = [line for line in traffic_lines(LAYOUT, await send(api)) if line.outcome == "failed"]
+    (line,) = [line for line in traffic_lines(LAYOUT, await send(api)) if line.result == "failed"]
     return line.message
 
 

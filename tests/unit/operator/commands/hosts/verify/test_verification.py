@@ -87,13 +87,13 @@ def test_probe_suits_the_ovnkube_image():
 
 def lines(*failed, **changes):
     found = Traffic(PASSED | {check: {"error": "timed out"} for check in failed}, **changes)
-    return {line.check: line for line in traffic_lines(LAYOUT, found)}
+    return {line.name: line for line in traffic_lines(LAYOUT, found)}
 
 
 @pytest.mark.parametrize("check", PASSED)
 def test_each_check_fails_alone_with_its_cause(check):
     found = lines(check)
-    assert [line.check for line in found.values() if line.outcome != "ok"] == [check]
+    assert [line.name for line in found.values() if line.result != "ok"] == [check]
     assert "timed out. " in found[check].message
 
 
@@ -113,7 +113,7 @@ def test_working_tunnel_points_to_a_stale_chassis():
     ],
 )
 def test_offload_never_fails_a_host(flows, enabled, outcome):
-    assert offload_line(flows, enabled=enabled).outcome == outcome
+    assert offload_line(flows, enabled=enabled).result == outcome
 
 
 class Tenant:
@@ -168,8 +168,8 @@ async def test_missing_network_quotes_the_event():
 
 async def test_other_hosts_problem_is_only_skipped():
     found = await send(Tenant(other_host_server={"phase": "Failed", "message": "no healthy devices"}))
-    (line,) = [line for line in traffic_lines(LAYOUT, found) if line.outcome != "ok"]
-    assert (line.check, line.outcome, "no healthy devices" in line.message) == (Check.OTHER_HOST, "skipped", True)
+    (line,) = [line for line in traffic_lines(LAYOUT, found) if line.result != "ok"]
+    assert (line.name, line.result, "no healthy devices" in line.message) == (Check.OTHER_HOST, "skipped", True)
 
 
 @pytest.mark.parametrize("message", ["", "Traceback\nMemoryError", "[]", "{}", '{"NodePort": 1}'])
