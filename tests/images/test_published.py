@@ -16,12 +16,13 @@ from pathlib import Path
 import pytest
 import yaml
 
+from dpu_shared import __version__
 from tests.boot.machine import mirrored
 from tests.install.test_bundle import properties
 from tests.unit.docpages import blocks, page, section
 from tools.images import archives, recipe
 from tools.images.registry_server import Registry, plain_registry
-from tools.programs import binaries, debs, directories
+from tools.programs import binaries, conda, debs, directories
 
 pytestmark = pytest.mark.long
 
@@ -90,7 +91,7 @@ def publisher(tmp_path_factory):
         try:
             assert "linux/arm64" in images
             with archives.store().building():
-                made.built = made.run(images.replace("linux/arm64", HERE))
+                made.built = made.run(images.replace("linux/arm64", f"{HERE} SBOM=dist"))
                 made.run(offer)
             yield made
         finally:
@@ -154,6 +155,27 @@ def test_documented_commands_push_bundle_and_catalog(publisher):
     programs = {f"{place}/{name}@{publisher.digest(name)}" for name in ("dpu-operator", "dpu-agent")}
     assert {each["image"] for each in ours["relatedImages"]} == {ours["image"], *programs}
     assert programs <= {each["image"] for each in bundle["relatedImages"]}
+
+
+@pytest.mark.parametrize(("program", "lock"), [("dpu-operator", "operator.txt"), ("dpu-agent", "agent.txt")])
+def test_sbom_lists_the_installed_packages(publisher, program, lock):
+    sbom = json.loads((publisher.clone / "dist" / f"{program}.spdx.json").read_text())
+    listed = {(each["name"].lower().replace("_", "-"), each.get("versionInfo")) for each in sbom["packages"]}
+    locked = re.findall(r"^(\S+)==(\S+) \\$", (publisher.clone / "requirements" / lock).read_text(), re.MULTILINE)
+    assert len(locked) > 10
+    assert {*locked, (program, __version__)} - listed == set()
+    assert "libc6" in {name for name, _ in listed}
+
+
+def test_only_the_signing_key_verifies_the_images(publisher):
+    sign, verify = (text for _, text in blocks(section(page("install.md"), "### Sign and verify them")))
+    # cosign must not reach Sigstore's servers, whatever its defaults are. The registry on loopback needs no proxy.
+    offline = "export COSIGN_PASSWORD= HTTPS_PROXY=127.0.0.1:1 HTTP_PROXY=127.0.0.1:1 NO_PROXY= no_proxy= HOME=$PWD"
+    prelude = f"{offline} PATH={conda.program('cosign').parent}:$PATH"
+    new_key = "rm -f cosign.key cosign.pub; cosign generate-key-pair"
+    assert "spdx.dev/Document" in publisher.run(f"{prelude}\n{new_key}\n{sign}\n{verify}")
+    with pytest.raises(AssertionError, match="no matching"):
+        publisher.run(f"{prelude}\n{new_key}\n{verify}")
 
 
 def test_mirror_has_every_image_in_the_catalog(publisher):

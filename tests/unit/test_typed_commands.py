@@ -33,6 +33,7 @@ UNTRIED = {
     "ovn-sbctl --if-exists chassis-del {quoted(chassis_id)}",
     "ovn-sbctl show",
     # typed by tests of the installation
+    "cosign generate-key-pair",
     "helm show values charts/dpu-network-operator",
     "helm uninstall",
     "helm uninstall dpu-network-operator -n dpu-network-operator --no-hooks",

@@ -1,4 +1,7 @@
-"""`make images`: build both images into local container storage and print a size breakdown."""
+"""`make images`: build both images into local container storage and print a size breakdown.
+
+With SBOM=DIR, also write each image's software bill of materials there.
+"""
 
 import os
 import subprocess
@@ -7,9 +10,10 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from dpu_shared import __version__
 from tools.images import contents, recipe
 from tools.images.recipe import AGENT, OPERATOR, Recipe
-from tools.programs import artifacts, directories
+from tools.programs import artifacts, conda, directories
 from tools.programs.errors import LabError
 
 _SHOWN = 6
@@ -40,7 +44,19 @@ def _built(image: Recipe, options: Sequence[str]) -> str:
     with tempfile.TemporaryDirectory() as folder:
         archive = Path(folder) / "image.tar"
         artifacts.step("inspecting the image", [recipe.tool(), "push", name, f"oci-archive:{archive}"])
+        if sboms := variables.get("SBOM"):
+            _write_sbom(archive, image.program, Path(sboms) / f"{image.program}.spdx.json")
         return f"{name}\n{describe(contents.read(archive))}"
+
+
+def _write_sbom(archive: Path, program: str, target: Path) -> None:
+    scan = ("scan", f"oci-archive:{archive}", f"--source-name={program}", f"--source-version={_version()}")
+    offline = {"SYFT_CHECK_FOR_APP_UPDATE": "false"}
+    artifacts.step(f"writing {target}", [conda.program("syft"), *scan, f"--output=spdx-json={target}"], env=offline)
+
+
+def _version() -> str:
+    return os.environ.get("VERSION", __version__)
 
 
 def describe(image: contents.Image) -> str:
