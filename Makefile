@@ -6,7 +6,7 @@ SOURCES := operator agent shared tools
 .DEFAULT_GOAL := help
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
 
 setup: .venv/.ready ## install the Python packages into .venv
 .venv/.ready: pyproject.toml requirements/dev.txt $(wildcard requirements/*.sh */pyproject.toml)
@@ -24,7 +24,7 @@ dpu: setup ## start a virtual BlueField-2 with the agent, and open its console
 package: setup ## build a wheel with the commands in dist/, for pip, pipx or uv
 	@$(PY) -m hatchling build --target wheel
 
-images: setup ## build the two container images; BASE_IMAGE=… PLATFORM=linux/arm64 REGISTRY=… TAG=…
+images: setup ## build the two container images; BASE_IMAGE=… PLATFORM=linux/arm64 REGISTRY=… TAG=… SBOM=<folder>
 	@$(PY) -m tools.images
 
 bundle: setup ## generate the OLM bundle in charts/olm/bundle; OPERATOR_IMAGE=… AGENT_IMAGE=…, each by digest
@@ -54,6 +54,9 @@ test-more: setup ## run the other tests, except the long ones: Helm, images, rea
 test-all: export LONG_TESTS = 1
 test-all: test test-more ## run all tests, including the long ones: OLM, crashes, outages, boots of the virtual DPU
 
+release-check: setup ## run everything that a release needs, resuming where it stopped; ONLY=<parts> selects
+	@$(PY) -m tests.release_check $(if $(ONLY),--only $(ONLY))
+
 coverage: lint ## measure the coverage of the unit and wire tests
 	@$(PY) -m pytest -q -n auto --cov --cov-report=term:skip-covered tests/unit tests/wire
 
@@ -63,4 +66,4 @@ bench: setup ## run the benchmarks; BASE=<commit> compares, ONLY=<parts> selects
 lock: ## regenerate the lock files
 	@requirements/lock.sh
 
-.PHONY: help setup demo render dpu package images bundle catalog dashboards lint check test test-more test-all coverage bench lock
+.PHONY: help setup demo render dpu package images bundle catalog dashboards lint check test test-more test-all release-check coverage bench lock

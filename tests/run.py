@@ -105,7 +105,7 @@ def main():
             began, cpu = time.monotonic(), _processor_seconds()
             try:
                 with _in_background(phase.background):
-                    caught += _run(phase, again=again)
+                    caught += run_phase(phase, again=again)
             finally:
                 seconds = time.monotonic() - began
                 busy = (_processor_seconds() - cpu) / seconds / CORES
@@ -121,7 +121,7 @@ def main():
     return 0
 
 
-def _run(phase, *, again):
+def run_phase(phase, *, again):
     """Run one phase, and return the tests that passed only on the second try."""
     print(f"\n== {phase.name}", flush=True)
     for command in phase.before:

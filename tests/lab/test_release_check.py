@@ -1,0 +1,97 @@
+"""`make release-check` resumes, and reports what did not run."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests import rbac_audit, release_check
+from tests.release_check import Part
+from tests.run import Phase
+
+TESTS = """
+import os, pytest
+
+def test_long_tests_are_on():
+    assert os.environ["LONG_TESTS"]
+
+def test_needs_a_card():
+    pytest.skip("no card")
+"""
+
+
+def commit(name, text=""):
+    Path(name).write_text(text)
+    identity = ("-c", "user.name=test", "-c", "user.email=test@example.invalid")
+    subprocess.run(["git", "add", "--force", name], check=True)
+    subprocess.run(["git", *identity, "commit", "--quiet", "--message", name], check=True)
+
+
+@pytest.fixture
+def check(tmp_path, monkeypatch, capfd):
+    """Run the check in a new repository. Return its exit code, and the last line about each part."""
+    monkeypatch.chdir(tmp_path)
+    subprocess.run(["git", "init", "--quiet"], check=True)
+    commit(".gitignore", "*")
+    monkeypatch.setenv("LONG_TESTS", "")
+    monkeypatch.setattr(rbac_audit, "SAVED_REQUESTS", tmp_path / "requests")
+
+    def run(*parts, only=()):
+        monkeypatch.setattr(release_check, "PARTS", parts)
+        monkeypatch.setattr(sys, "argv", ["release-check", *only])
+        code = release_check.main()
+        lines = capfd.readouterr().out.partition("Release check of")[2].splitlines()[1:]
+        return code, dict(" ".join(line.split()).split(" ", 1) for line in lines)
+
+    return run
+
+
+def part(name, command="true", **options):
+    return Part(Phase(name, before=(command,)), **options)
+
+
+def test_only_unfinished_parts_run_again(check):
+    parts = part("once", "mkdir once"), part("later", "test -e fixed"), part("last")
+    assert check(*parts) == (1, {"once": "passed 0 min", "later": "failed 0 min", "last": "passed 0 min"})
+    Path("fixed").touch()
+    assert check(*parts)[0] == 0
+
+
+def test_new_commit_starts_again(check):
+    assert check(part("once", "mkdir once"))[0] == 0
+    Path("requests").mkdir()
+    commit("code")
+    assert check(part("once", "mkdir once"))[0] == 1
+    assert not Path("requests").exists()
+
+
+def test_uncommitted_change_is_rejected(check):
+    Path(".gitignore").write_text("*\n#")
+    assert check(part("one")) == (1, {})
+
+
+def test_skipped_part_runs_once_its_variable_is_set(check, monkeypatch):
+    real = part("real", variable="REAL_PROGRAM")
+    assert check(real) == (0, {"real": "skipped REAL_PROGRAM is not set"})
+    monkeypatch.setenv("REAL_PROGRAM", "yes")
+    assert check(real) == (0, {"real": "passed 0 min"})
+
+
+def test_unselected_part_keeps_the_check_incomplete(check):
+    parts = part("one"), part("audit", after=("one",))
+    assert check(*parts, only=("--only", "audit")) == (1, {"one": "not run", "audit": "not run it needs the part one"})
+    assert check(*parts)[0] == 0
+
+
+def test_skipped_tests_are_reported_with_their_reason(check):
+    Path("pytest.ini").write_text("[pytest]")
+    Path("test_some.py").write_text(TESTS)
+    _, report = check(Part(Phase("some", tests="test_some.py")))
+    assert report["some"].endswith("1 passed, 1 skipped (no card)")
+
+
+def test_parts_cover_every_folder_of_tests():
+    named = {word for each in release_check.PARTS for word in each.phase.tests.split()}
+    tests = Path(release_check.__file__).parent
+    assert {f"tests/{path.relative_to(tests).parts[0]}" for path in tests.rglob("test_*.py")} <= named
