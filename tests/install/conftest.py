@@ -22,12 +22,20 @@ class Site:
 
     helm: Helm
     stage: Stage
+    node: RealNode
 
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
+    with openshift_site(tmp_path_factory.mktemp("site")) as made:
+        yield made
+
+
+@contextlib.contextmanager
+def openshift_site(folder):
+    """Start a site whose infra cluster also has the types and namespaces that the chart expects of OpenShift."""
     monitoring = openshift.Definitions.read(openshift.MONITORING_FILES, openshift.MONITORING)
-    with opened(tmp_path_factory.mktemp("site")) as made:
+    with opened(folder) as made:
         admin = made.stage.lab.infra.admin
         monitoring.install(admin)
         for name in ("openshift-ovn-kubernetes", "openshift-config", "openshift-config-managed"):
@@ -42,8 +50,8 @@ def site(tmp_path_factory):
 def opened(folder, *, on_openshift=True):
     """Start a site. Without `on_openshift`, the infra cluster has only the built-in Kubernetes types."""
     node = folder / "master-0"
-    with Lab(folder, openshift_infra=on_openshift) as lab, RealNode(lab.infra, node):
-        yield Site(Helm(folder, lab.infra.direct_kubeconfig), Stage(lab, node))
+    with Lab(folder, openshift_infra=on_openshift) as lab, RealNode(lab.infra, node) as running:
+        yield Site(Helm(folder, lab.infra.direct_kubeconfig), Stage(lab, node), running)
     rbac_audit.save_requests(lab)
     for data in ("infra/etcd", "tenant/etcd"):
         shutil.rmtree(folder / data, ignore_errors=True)

@@ -16,6 +16,7 @@ class Reader:
     """Runs code blocks from the documentation, and tracks those that were neither run nor skipped."""
 
     shell: Shell
+    pages: tuple[str, ...] = PAGES
     elsewhere: tuple[str, ...] = ()
     """Headings whose commands other tests run."""
     left: list[tuple[str, str]] = field(init=False)
@@ -23,7 +24,7 @@ class Reader:
 
     def __post_init__(self):
         """Load the code blocks of all pages."""
-        texts = [page(name) for name in PAGES]
+        texts = [page(name) for name in self.pages]
         for heading in self.elsewhere:
             texts = [without(text, heading) for text in texts]
         self._all = [block for text in texts for block in blocks(text)]

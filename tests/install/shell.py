@@ -54,7 +54,33 @@ class Shell:
 
         Every command must succeed, except that the last must exit with `ends`. Shell functions persist between calls.
         """
-        env = {
+        known = self.folder / ".functions"
+        known.touch()
+        with confirming_terminal() as terminal:
+            source = {"stdin": terminal} if "dpu-operator hosts" in text else {"input": stdin}
+            ran = subprocess.run(
+                ["bash", "-euo", "pipefail", "-c", f"source {known}\n{text}\ndeclare -f > {known}"],
+                cwd=self.folder, env=self._environment(), capture_output=True, text=True, check=False, **source,
+            )  # fmt: skip
+        assert ran.returncode == ends, f"{text}\n{ran.stdout}{ran.stderr}"
+        return ran.stdout
+
+    def watch(self, command, *, until):
+        """Run a command that does not end on a terminal, and return what it has shown when `until` appears."""
+        screen, terminal = os.openpty()
+        env, shown = self._environment() | {"TERM": "xterm", "COLUMNS": "120", "LINES": "40"}, ""
+        with subprocess.Popen(shlex.split(command), cwd=self.folder, env=env, stdout=terminal, stderr=terminal) as ran:
+            os.close(terminal)
+            try:
+                while until not in shown:
+                    shown += os.read(screen, 4096).decode()  # fails if the command has exited
+            finally:
+                ran.terminate()
+                os.close(screen)
+        return shown
+
+    def _environment(self):
+        return {
             **self.helm.environment(),
             "PATH": f"{self.folder / 'bin'}:{os.environ['PATH']}",
             "REGISTRY": "registry.example.com/dpu",
@@ -62,13 +88,3 @@ class Shell:
             "HTTPS_PROXY": operator_environment()["HTTPS_PROXY"],
             **self.variables,
         }
-        known = self.folder / ".functions"
-        known.touch()
-        with confirming_terminal() as terminal:
-            source = {"stdin": terminal} if "dpu-operator hosts" in text else {"input": stdin}
-            ran = subprocess.run(
-                ["bash", "-euo", "pipefail", "-c", f"source {known}\n{text}\ndeclare -f > {known}"],
-                cwd=self.folder, env=env, capture_output=True, text=True, check=False, **source,
-            )  # fmt: skip
-        assert ran.returncode == ends, f"{text}\n{ran.stdout}{ran.stderr}"
-        return ran.stdout

@@ -10,14 +10,13 @@ each step that the result is as documented. The differences from a real site:
 
 import datetime as dt
 import json
-import subprocess
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from dpu_shared.node_report import NodeReport, State
+from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.cluster import health
 from tests.cluster.test_conditions import report
@@ -48,6 +47,7 @@ pytestmark = pytest.mark.long
 HOST_LABELS = ("network.operator.openshift.io/dpu-host", "node-role.kubernetes.io/dpu-host")
 DPU_LABELS = ("network.operator.openshift.io/dpu", "node-role.kubernetes.io/dpu-worker")
 FUNCTION = {"limits": {"openshift.io/podvf": "1"}}
+ADD_TENANT = "dpu-operator add-tenant -f tenant-1.yaml --tenant-kubeconfig tenant-admin.kubeconfig"
 NEXT = "4.21.3"
 """The tenant's next release, which the documented upgrade check is run against."""
 
@@ -92,6 +92,10 @@ def test_documented_lifecycle_from_install_to_removal(stage, reader):
     assert not HOST_LABELS & host["metadata"]["labels"].keys()
     assert not host["spec"].get("unschedulable")
     assert "deletes MachineConfigPool dpu-host" in reader.run_block("hosts remove")
+    for fragment in ("--token-renewal off", '"paused":true', '"paused":false', "managed-by=dpu-network-operator"):
+        reader.skip_block(fragment, "test_releases.py rolls back to earlier releases, and removes everything")
+    for fragment in ("kubectl annotate node dpu-0 dpu-1", "kubectl delete crd"):
+        reader.skip_block(fragment, "test_releases.py removes everything")
     assert [text for _, text in reader.left] == []
 
 
@@ -101,6 +105,8 @@ def install_the_operator(stage, reader):
     reader.run_block("kubectl label node dpu-0")
     stage.lab.wait_pool()
     reader.skip_block("make images", "tests/images builds and pushes them, with registries for that")
+    for fragment in ("cosign sign", "cosign verify "):
+        reader.skip_block(fragment, "tests/images signs and verifies them")
     reader.run_block("helm install dpu-network-operator")
     assert stage.lab.infra.admin.get("apps/v1/Deployment", RELEASE, RELEASE)["status"]["readyReplicas"] == 1
     reader.run_block("openshift.io/cluster-monitoring=true")
@@ -243,7 +249,7 @@ def renew_the_credentials(stage, reader):
     stage.wait(lambda: f"{dt.datetime.now(dt.UTC):%M} UTC" not in before, "the next minute", timeout=90)
     reader.run_block("new.kubeconfig")
     stage.wait(lambda: valid(stage) not in {"", before}, "the new kubeconfig's expiry date")
-    assert reader.run_block("dpu-operator add-tenant").count("  renews Secret ") == 2
+    assert reader.run_block(ADD_TENANT).count("  renews Secret ") == 2
     stage.wait_condition("TenantCredentialsValid", "True")
 
 
@@ -263,7 +269,7 @@ def remove_tenants(stage, reader):
     # It returns once the pool's machines have dropped the MachineConfig and each host has its own network.
     with ThreadPoolExecutor() as beside:
         helped = beside.submit(follow_removal_steps, stage, reader)
-        reader.run_block("kubectl delete okc cluster -n tenant-1\n")
+        reader.run_block("kubectl delete okc cluster -n tenant-1\n", delete="delete --timeout=5m")
         assert gone(stage)
         assert sorted(helped.result()) == sorted(HOSTS)
     assert not any(cordoned(stage, host) for host in HOSTS)
@@ -280,20 +286,15 @@ def remove_tenants(stage, reader):
     stage.wait(lambda: gone(stage), "the resource to be deleted without waiting for its pool")
     stage.lab.mco.pause(POOL, paused=False)
 
-    reader.run_block("kubectl annotate node dpu-0 dpu-1 dpu-2")
-    known = NodeReport(State.READY).to_annotations().keys()
-    assert not [dpu for dpu in DPUS if known & stage.lab.infra.admin.get("v1/Node", dpu)["metadata"]["annotations"]]
-
 
 def follow_removal_steps(stage, reader):
     """Follow the removal's instructions host by host, as an administrator would, and return the hosts."""
-    program, helped = reader.shell.folder / "bin" / "dpu-operator", []
+    helped = []
     while item := stage.lab.infra.admin.find(CONFIG, "cluster", "tenant-1"):
         condition = next((c for c in item["status"]["conditions"] if c["type"] == "HostDrainProceeds"), {})
         command = condition.get("message", "").partition("`dpu-operator ")[2].partition("`")[0].split()
         if condition.get("reason") == "HostWithoutNetwork" and command[-1] not in helped:
-            args = [*(word.replace("ADMIN", "tenant-admin.kubeconfig") for word in command), "--yes"]
-            subprocess.run([program, *args], cwd=reader.shell.folder, stdin=subprocess.DEVNULL, check=True)
+            reader.shell.run(" ".join(["dpu-operator", *command]).replace("ADMIN", "tenant-admin.kubeconfig"))
             helped.append(command[-1])
         time.sleep(0.2)
     return helped

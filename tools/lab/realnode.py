@@ -74,6 +74,8 @@ class RealNode:
         self.name = name
         self._infra = infra
         self._folder = folder
+        self.releases: dict[str, Path] = {}
+        """For the image of an earlier release, a folder with that release's files. Other images run this checkout."""
         self._containers: dict[str, Container] = {}
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
@@ -141,6 +143,8 @@ class RealNode:
         if probe:
             arguments = [word.replace(ports[probe["port"]], here) for word in arguments]
         given = {each["name"]: each["value"] for each in container.get("env") or []}
+        if release := self.releases.get(container["image"]):
+            given["PYTHONPATH"] = python_path(release)
         process = OperatorProcess(
             ["unshare", "--uts", "--mount", "sh", "-ec", POD, meta["name"], meta["namespace"], *PROGRAM, *arguments],
             self._folder,
@@ -150,6 +154,11 @@ class RealNode:
         process.start()
         restarts_always = pod["spec"]["restartPolicy"] == "Always"
         return Container(process, f"http://{here}{probe['path']}" if probe else "", restarts_always)
+
+
+def python_path(release: Path) -> str:
+    """Return the PYTHONPATH with which PROGRAM is that of another release."""
+    return f"{release / 'operator'}:{release / 'shared'}"
 
 
 def _condition(*, ready: bool) -> Object:

@@ -1,0 +1,202 @@
+"""Follow upgrade.md, rollback.md, replace-card.md and remove.md, starting from the code and chart of earlier releases.
+
+The lab is that of `test_docs.py`, but each test has its own, and the DPUs' agents report by themselves.
+"""
+
+import pytest
+
+from tests.cluster.test_maintenance import SHOP, controllers_in, cordoned, run_pod, switch
+from tests.install.conftest import openshift_site
+from tests.install.helm import RELEASE
+from tests.install.releases import Agents, Release
+from tests.install.test_docs import ADD_TENANT, DPU_LABELS, reader
+from tests.unit.docpages import code_spans, page, section
+from tools.lab.cluster import kwok, mco
+from tools.lab.cluster.client import name_of
+from tools.lab.lab import DPUS, POOL
+from tools.lab.tenant.credentials import HOSTS
+
+__all__ = ["reader"]
+
+pytestmark = pytest.mark.long
+
+ADMIN = "tenant-admin.kubeconfig"
+OURS = ("dpu-network-operator", "dpu.openshift.io", "dpu-operator", "dpu-ovnkube")
+"""Strings by which an object shows that it comes from this project."""
+
+
+@pytest.fixture
+def site(tmp_path_factory):
+    with openshift_site(tmp_path_factory.mktemp("site")) as made:
+        yield made
+
+
+@pytest.fixture
+def stage(site):
+    lab = site.stage.lab
+    lab.credentials.remove()
+    lab.tenant.admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
+    return site.stage
+
+
+@pytest.fixture
+def agents(stage):
+    with Agents(stage) as running:
+        yield running
+
+
+def install(name, site, reader):
+    """Install a release, and prepare its first tenant's file and mapping."""
+    release = Release.unpack(name, reader.shell.folder / "earlier")
+    release.install(site)
+    reader.run_block("cat > tenant-1.yaml")
+    reader.run_block("kubectl annotate node dpu-$i")
+    return release
+
+
+def add_tenant_by_hand(release, reader):
+    """Follow the steps of add-tenant.md, with the accounts that the release prints."""
+    earlier = f"{release.command} tenant-rbac --maintenance"
+    reader.run_block("kubeconfig dpu-ovnkube tenant-dpus.kubeconfig", **{"dpu-operator tenant-rbac": earlier})
+    for step in (
+        "create namespace tenant-1",
+        "create rolebinding dpu-network-operator-tenant",
+        "=tenant-dpus.kubeconfig",
+    ):
+        reader.run_block(step)
+    reader.shell.run("kubectl apply -f tenant-1.yaml")
+
+
+def reboot_under_load(stage, agents, change):
+    """Make a change while each host has a pod. Each DPU must reboot once, and only when its host is empty."""
+    for kind in ("MachineConfigApplied", "HostsConfigured", "OvnKubeReady"):
+        stage.wait_condition(kind, "True", timeout=120)
+    for host in HOSTS:
+        run_pod(stage, host, f"on-{host}")
+    agents.reboots.clear()
+    change()
+    stage.wait(lambda: len(agents.reboots) >= len(DPUS), "every DPU to reboot", timeout=90)
+    stage.wait(lambda: not any(cordoned(stage, host) for host in HOSTS), "the hosts to be uncordoned", timeout=90)
+    stage.wait_condition("MachineConfigApplied", "True")
+    assert sorted(agents.reboots) == [(dpu, []) for dpu in DPUS]
+
+
+def upgrade(reader):
+    reader.run_block("--reset-then-reuse-values \\\n    --set images.operator")
+
+
+@pytest.mark.parametrize("name", ["0.2.0", "59f2e87", "156ae1e"])
+def test_upgrade_and_rollback_reboot_no_dpu_under_load(name, site, stage, reader, agents):
+    def roll_back():
+        reader.run_block("--token-renewal off")
+        if name == "156ae1e":
+            reader.run_block('"paused":true')
+        reader.run_block("helm rollback")
+        if name == "156ae1e":
+            reader.run_block('"paused":false')
+
+    with controllers_in(stage.lab.tenant):
+        add_tenant_by_hand(install(name, site, reader), reader)
+        stage.wait_condition("MachineConfigApplied", "True")
+        switch(stage, "Enabled")
+        stage.wait_condition("DrainGateReady", "True")
+
+        reboot_under_load(stage, agents, lambda: upgrade(reader))
+        reader.run_block(ADD_TENANT)
+        stage.wait_condition("TenantCredentialsValid", "True")
+        reboot_under_load(stage, agents, roll_back)
+
+        (pod,) = stage.lab.infra.admin.list("v1/Pod", RELEASE)
+        assert pod["spec"]["containers"][0]["image"] == Release.operator
+        stage.wait_condition("DrainGateReady", "True")
+
+
+@pytest.mark.timeout(1800)
+def test_hosts_of_0_2_0_are_upgraded_repaired_and_removed(site, stage, reader, agents):
+    stage.lab.start_hosts()
+    before = marked_objects(stage)
+    earlier = install("0.2.0", site, reader).command
+    reader.shell.run(f"{earlier} add-tenant -f tenant-1.yaml --kubeconfig {ADMIN}")
+    stage.wait_condition("HostsConfigured", "True", timeout=120)
+    for action in ("--apply", "--hand-over --all --no-verify --timeout 5m"):
+        reader.shell.run(f"{earlier} hosts -f tenant-1.yaml --kubeconfig {ADMIN} {action}")
+
+    agents.reboots.clear()
+    upgrade(reader)
+    stage.wait(lambda: len(agents.reboots) == len(DPUS), "every DPU to reboot", timeout=120)
+    reader.run_block(ADD_TENANT)
+    assert "changes MachineConfig 99-dpu-host-no-open-vswitch" in reader.run_block("hosts prepare --tenant")
+    wait_until_served(stage, reader)
+
+    replace_dead_card(stage, reader)
+    replace_working_card(stage, reader)
+
+    reader.run_block("hosts take-back", **{"dpu-host-0": "--all"})
+    stage.lab.tenant.stop_program("kube-controller-manager")
+    stage.lab.tenant.start_controller_manager("namespace-controller")
+    reader.run_block("kubectl delete okc cluster -n tenant-1\n")
+    for step in (
+        "hosts remove",
+        "managed-by=dpu-network-operator",
+        "kubectl annotate node dpu-0 dpu-1",
+        "helm uninstall",
+    ):
+        reader.run_block(step)
+    reader.run_block("kubectl delete crd")
+    named = code_spans(section(page("remove.md"), "### What is left"))
+    left = marked_objects(stage) - before
+    assert [each for each in left if each[2] not in named and not each[2].startswith("rendered-")] == []
+
+
+def wait_until_served(stage, reader):
+    stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready", timeout=180)
+    stage.wait(
+        lambda: reader.run_block("hosts list --tenant").count("  Served") == len(HOSTS), "all hosts", timeout=120
+    )
+
+
+def add_new_card(stage, dpu, host):
+    """Steps 2 and 3 of add-host.md. The Node gets the old card's name, so that the pages' commands still apply."""
+    node = kwok.dpu_node(dpu, f"198.51.100.{131 + DPUS.index(dpu)}")
+    assert set(DPU_LABELS) <= node["metadata"]["labels"].keys()
+    done = mco.done(stage.lab.infra.admin.get(mco.POOL, POOL)["spec"]["configuration"]["name"])
+    node["metadata"]["annotations"] |= {"dpu.openshift.io/tenant-node": host, **done}
+    stage.lab.infra.admin.create(node)
+    stage.wait_condition("HostsConfigured", "True", contains=f"All {len(DPUS)} DPUs", timeout=120)
+
+
+def replace_dead_card(stage, reader):
+    reader.shell.run(f"kubectl --kubeconfig {ADMIN} cordon {HOSTS[1]}\nkubectl delete node {DPUS[1]}")
+    stage.wait_condition("Degraded", "True", reason="HostWithoutDpu")
+    add_new_card(stage, DPUS[1], HOSTS[1])
+    reader.run_block("hosts prepare --tenant")
+    reader.shell.run(f"kubectl --kubeconfig {ADMIN} uncordon {HOSTS[1]}")
+    wait_until_served(stage, reader)
+
+
+def replace_working_card(stage, reader):
+    reader.run_block("hosts take-back")
+    reader.shell.run(
+        f"kubectl --kubeconfig {ADMIN} drain {HOSTS[0]} --ignore-daemonsets\nkubectl delete node {DPUS[0]}"
+    )
+    stage.wait_condition("HostsConfigured", "True", contains=f"All {len(DPUS) - 1} DPUs")
+    add_new_card(stage, DPUS[0], HOSTS[0])
+    reader.run_block("hosts prepare --tenant")
+    reader.run_block("hand-over dpu-host-0 --timeout")
+    reader.shell.run(f"kubectl --kubeconfig {ADMIN} uncordon {HOSTS[0]}")
+    wait_until_served(stage, reader)
+
+
+def marked_objects(stage):
+    """Return the cluster, kind and name of each object of any kind that has a trace of this project, except Events."""
+    found = set()
+    for cluster in stage.lab.clusters:
+        groups = [each["preferredVersion"]["groupVersion"] for each in cluster.admin.request("GET", "/apis")["groups"]]
+        for path in ("/api/v1", *(f"/apis/{group}" for group in groups)):
+            for kind in cluster.admin.request("GET", path)["resources"]:
+                if "watch" in kind["verbs"] and kind["kind"] != "Event":
+                    for item in cluster.admin.request("GET", f"{path}/{kind['name']}")["items"]:
+                        item["metadata"].pop("managedFields", None)
+                        if any(mark in str(item) for mark in OURS):
+                            found.add((cluster.name, kind["kind"], name_of(item)))
+    return found
