@@ -1,6 +1,6 @@
 """The bundle meets those rules of the operator catalogues whose own checkers cannot run here.
 
-docs/catalogues.md lists each of these tests next to the check that it replaces.
+The docstring of each test names the check that it replaces. docs/catalogues.md lists those that remain.
 """
 
 import base64
@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests import libyaml as yaml
-from tests.unit.docpages import ROOT, page, rows
+from tests.unit.docpages import ROOT
 
 Object = dict[str, Any]
 OLM = ROOT / "charts/olm"
@@ -48,16 +48,18 @@ def catalog():
 
 
 def test_bundle_has_only_allowed_kinds():
-    """Also excluded: the operator's ServiceAccount, which OLM creates, and NetworkPolicies, a community rule."""
+    """Community: kinds that OLM installs, and no NetworkPolicy. OLM creates the operator's ServiceAccount itself."""
     assert {item["kind"] for item in objects()} == KINDS
 
 
 def test_bundle_has_only_manifests_and_annotations():
+    """Community: check_bundle_release_config."""
     assert {path.name for path in (OLM / "bundle").iterdir()} == {"manifests", "metadata"}
     assert [path.name for path in (OLM / "bundle/metadata").iterdir()] == ["annotations.yaml"]
 
 
 def test_the_operator_has_one_name_and_one_version(csv, annotations, catalog):
+    """Community: one name, one version."""
     name, version = csv["metadata"]["name"], csv["spec"]["version"]
     assert name == f"{NAME}.v{version}"
     assert annotations["operators.operatorframework.io.bundle.package.v1"] == NAME == catalog["olm.package"]["name"]
@@ -67,6 +69,7 @@ def test_the_operator_has_one_name_and_one_version(csv, annotations, catalog):
 
 
 def test_community_fields_are_present_and_valid(csv):
+    """Community: required fields."""
     notes, spec = csv["metadata"]["annotations"], csv["spec"]
     assert notes["capabilities"] in {"Basic Install", "Seamless Upgrades"}
     assert set(notes["categories"].split(", ")) == {"Networking", "OpenShift Optional"}
@@ -85,12 +88,14 @@ def test_community_fields_are_present_and_valid(csv):
 
 
 def test_minimum_kubernetes_matches_oldest_openshift(csv, annotations):
+    """Community: minKubeVersion."""
     openshift = re.fullmatch(r"v4\.(\d+)", annotations["com.redhat.openshift.versions"])
     assert openshift
     assert csv["spec"]["minKubeVersion"] == f"1.{int(openshift[1]) + 13}.0"
 
 
 def test_every_older_version_upgrades_to_the_newest(csv, catalog):
+    """Community: check_replaces_availability; no dangling version, no loop."""
     older = f"<{csv['spec']['version']}"
     assert catalog["olm.channel"]["entries"] == [{"name": csv["metadata"]["name"], "skipRange": older}]
     assert csv["metadata"]["annotations"]["olm.skipRange"] == older
@@ -98,12 +103,16 @@ def test_every_older_version_upgrades_to_the_newest(csv, catalog):
 
 
 def test_catalog_has_no_embedded_manifests(catalog):
+    """Community: no manifests inside the catalog."""
     kinds = {each["type"] for each in catalog["olm.bundle"]["properties"]}
     assert kinds == {"olm.gvk", "olm.package", "olm.csv.metadata"}
 
 
 def test_images_are_pinned_and_listed_as_related(csv, catalog):
-    """A disconnected site must be able to mirror them all. The ovnkube image comes with the tenant's release."""
+    """Preflight: AllImageRefsInRelatedImages, FollowsRestrictedNetworkEnablementGuidelines.
+
+    A disconnected site must be able to mirror them all. The ovnkube image comes with the tenant's release.
+    """
     assert csv["metadata"]["annotations"][f"{FEATURES}/disconnected"] == "true"
     related = {each["image"] for each in csv["spec"]["relatedImages"]}
     assert all(DIGEST.fullmatch(each) for each in related)
@@ -117,6 +126,7 @@ def test_images_are_pinned_and_listed_as_related(csv, catalog):
 
 
 def test_certification_features_are_declared(csv):
+    """Preflight: RequiredAnnotations."""
     notes = csv["metadata"]["annotations"]
     requested = (
         "disconnected", "fips-compliant", "proxy-aware", "tls-profiles", "token-auth-aws", "token-auth-azure",
@@ -126,6 +136,7 @@ def test_certification_features_are_declared(csv):
 
 
 def test_requests_no_scc_and_no_cluster_wide_secrets(csv):
+    """Preflight: SecurityContextConstraintsInCSV."""
     spec = csv["spec"]["install"]["spec"]
     assert "permissions" not in spec, "OLM makes them cluster-wide where all namespaces are served"
     (granted,) = spec["clusterPermissions"]
@@ -134,6 +145,7 @@ def test_requests_no_scc_and_no_cluster_wide_secrets(csv):
 
 
 def test_every_field_is_in_the_console_form(csv):
+    """Console: a place in the form for each field."""
     (crd,) = [item for item in objects() if item["kind"] == "CustomResourceDefinition"]
     fields = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
     paths = {
@@ -146,25 +158,12 @@ def test_every_field_is_in_the_console_form(csv):
 
 
 def test_suggested_namespace_forbids_privileged_pods(csv):
+    """Console: a namespace that fits."""
     template = json.loads(csv["metadata"]["annotations"]["operatorframework.io/suggested-namespace-template"])
     assert template["metadata"]["labels"]["pod-security.kubernetes.io/enforce"] == "restricted"
 
 
 def test_bundle_image_labels_match_annotations(annotations):
+    """All catalogues: the image's labels are its annotations."""
     labels = re.findall(r'^(?:LABEL| +) ([\w./-]+)="([^"]+)"', (OLM / "Containerfile").read_text(), re.MULTILINE)
     assert annotations.items() <= dict(labels).items()
-
-
-def test_catalogues_page_names_existing_tests():
-    files = [
-        path.read_text()
-        for folder in ("unit", "install", "images")
-        for path in (ROOT / "tests" / folder).glob("test_*.py")
-    ]
-    known = set(re.findall(r"^def (test_\w+)", "\n".join(files), re.MULTILINE))
-    named = set(re.findall(r"`(test_\w+)`", page("catalogues.md")))
-    assert named - known == set()
-    assert {name for name in globals() if name.startswith("test_")} - named == {
-        "test_catalogues_page_names_existing_tests"
-    }
-    assert len(rows(page("catalogues.md"))) > 10

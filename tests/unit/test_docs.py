@@ -27,6 +27,7 @@ from dpu_operator.plan.tenant import topology
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.node_report import NodeReport, State
 from tests import libyaml as yaml
+from tests.install import reader
 from tests.unit.docpages import ROOT, blocks, code_spans, page, prose, rows, section
 from tests.unit.operator.plan.worlds import infra_with
 from tools.lab import cli as lab_cli
@@ -296,17 +297,10 @@ def test_condition_table_is_complete(rendered):
     assert {15: "Fifteen"}[len(table)] in (ROOT / "README.md").read_text()
 
 
-def test_conditions_are_evaluated_in_the_documented_files(rendered):
-    table = [
-        (code_spans(row[0]), code_spans(row[1])) for row in rows(section(page("development.md"), "### Conditions"))
-    ]
-    found = [kind for kinds, _ in table for kind in kinds]
-    assert sorted(found) == sorted(
-        ["Upgradeable", agenda.TYPE, *(condition["type"] for condition in rendered["conditions"])]
-    )
-    for kinds, files in table:
-        code = "".join((ROOT / file.replace("…", "operator/dpu_operator")).read_text() for file in files)
-        assert [kind for kind in kinds if f'"{kind}"' not in code] == []
+def test_each_condition_has_a_file_of_its_name(rendered):
+    for kind in {each["type"] for each in rendered["conditions"]} - {"Available", "Progressing", "Degraded"}:
+        name = re.sub(r"(?<!^)(?=[A-Z])", "_", kind.replace("OvnKube", "Ovnkube")).lower()
+        assert f'"{kind}"' in (ROOT / f"operator/dpu_operator/plan/conditions/{name}.py").read_text()
 
 
 def test_object_table_matches_rendered_objects(rendered):
@@ -369,3 +363,19 @@ def test_documented_numbers_match_the_code():
     )
     assert waiting.GRACE_PERIOD.total_seconds() == 10 * 60
     assert "is given ten minutes" in page("troubleshooting.md")
+
+
+FOLLOWED_BY = {
+    **dict.fromkeys(reader.PAGES, "install/test_docs.py"),
+    **dict.fromkeys(("gitops.md", "verify.md", "features.md"), "install/test_topic_pages.py"),
+    "ten-commands.md": "install/test_ten_commands.py",
+    "troubleshooting.md": "install/test_docs.py",
+    "quickstart.md": "lab/test_demo.py",
+    "agent.md": "dpu/test_agent_console.py",
+}
+NOT_FOLLOWED = {"olm-v1.md": "the page says so", "development.md": "it runs the tests", "architecture.md": "diagrams"}
+
+
+def test_every_page_with_commands_has_a_test_that_follows_it():
+    assert {path.name for path in DOCS if list(blocks(path.read_text()))} <= {*FOLLOWED_BY, *NOT_FOLLOWED}
+    assert all((ROOT / "tests" / test).exists() for test in FOLLOWED_BY.values())
