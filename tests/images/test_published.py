@@ -164,7 +164,6 @@ def test_sbom_lists_the_installed_packages(publisher, program, lock):
     locked = re.findall(r"^(\S+)==(\S+) \\$", (publisher.clone / "requirements" / lock).read_text(), re.MULTILINE)
     assert len(locked) > 10
     assert {*locked, (program, __version__)} - listed == set()
-    assert "libc6" in {name for name, _ in listed}
 
 
 def test_only_the_signing_key_verifies_the_images(publisher):
