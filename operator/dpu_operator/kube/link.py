@@ -7,7 +7,6 @@ import random
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
 
-from dpu_operator.kube.concurrency import PrioritySemaphore
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.model.clusters import LinkState, TenantLink
 
@@ -18,7 +17,7 @@ DOWN_DELAY = 2.0
 REFUSED_DELAY = 30.0
 """Maximum seconds between attempts while the credential is rejected."""
 LISTS_AT_ONCE = 2
-"""Concurrent initial lists. Each needs a TLS handshake, so more would compete for CPU and delay the first response."""
+"""Concurrent lists and new watches. Each needs a TLS handshake, so more would compete for CPU."""
 LISTS_FIRST = 5.0
 """Maximum seconds that an initial watch waits for other lists. It resumes from its own list, so it misses nothing."""
 SERVER_ERRORS = 3
@@ -33,7 +32,7 @@ class LinkGate:
 
     Args:
         server: the host to show in `TenantLink.server`.
-        lists_at_once: the number of concurrent initial lists.
+        lists_at_once: the number of slots.
         on_change: called with the new `TenantLink` whenever its state or message changes. Must not block or raise.
 
     """
@@ -55,7 +54,8 @@ class LinkGate:
         self._lists = 0
         self._no_list = asyncio.Event()
         self._no_list.set()
-        self._list_slots = PrioritySemaphore(lists_at_once)
+        self.slots = asyncio.Semaphore(lists_at_once)
+        """Held for each list, and to open an initial watch."""
         self._streams = 0
         self._attempts = 0
         self._server_errors = 0
@@ -79,12 +79,12 @@ class LinkGate:
                 self._probe.release()
 
     @contextlib.asynccontextmanager
-    async def listing(self, *, urgent: bool) -> AsyncIterator[None]:
-        """Hold one of the slots for lists. Urgent lists go first."""
+    async def listing(self) -> AsyncIterator[None]:
+        """Hold a slot for a list."""
         self._lists += 1
         self._no_list.clear()
         try:
-            async with self._list_slots.slot(urgent=urgent):
+            async with self.slots:
                 yield
         finally:
             self.listed = time.monotonic()

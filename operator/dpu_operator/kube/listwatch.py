@@ -18,7 +18,6 @@ from dataclasses import dataclass
 from typing import NoReturn
 
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.concurrency import Debouncer, RateLimiter
 from dpu_operator.kube.errors import ApiError, ClusterError, StreamCut, Unreachable
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.responses import Stream
@@ -35,12 +34,6 @@ SETTLED = 10.0
 
 FIRST_WATCH_DELAY = 1.0
 """Seconds between the initial list and its watch, so that the first writes don't compete with a new TLS handshake."""
-FIRST_LISTS = Debouncer()
-"""Triggered by the initial lists of all clusters. Watches wait for a pause, so that first plans get the CPU."""
-FIRST_LISTS_LIMIT = 10.0
-"""Maximum seconds that an initial watch waits for that pause."""
-OPENINGS = RateLimiter(0.015)
-"""Spaces out the initial watches of all clusters. Hundreds of simultaneous TLS handshakes would block planning."""
 CUT_DELAY = 2.0
 SERVER_ERROR_DELAY = 10.0
 REFUSAL_DELAY = 30.0
@@ -102,7 +95,6 @@ class ListWatch:
         seconds: returns the duration of the next watch. Default: WATCH_SECONDS.
         refusal_delay: maximum seconds before a retry if access is denied or the type is not served.
         sure: confirm with a consistent read that a named object is absent from the initial, cached list.
-        urgent: list and watch before the non-urgent ones.
         at_once: open the initial watch without any delay.
 
     """
@@ -118,7 +110,6 @@ class ListWatch:
         seconds: Callable[[], int] | None = None,
         refusal_delay: float = REFUSAL_DELAY,
         sure: bool = True,
-        urgent: bool = False,
         at_once: bool = False,
     ) -> None:
         self._cluster = cluster
@@ -129,7 +120,6 @@ class ListWatch:
         self._seconds = seconds
         self._refusal_delay = refusal_delay
         self._sure = sure
-        self._urgent = urgent
         self._watched = at_once
         """Whether the delay before the initial watch is over or does not apply."""
         self._outages = 0
@@ -186,7 +176,7 @@ class ListWatch:
             await self._back_off(failure)
 
     async def _list(self, keep: Keep) -> Listed:
-        async with self._link.listing(urgent=self._urgent), self._link.attempt():
+        async with self._link.listing(), self._link.attempt():
             try:
                 # After a failure, read consistently: the next page of an old version may have been compacted.
                 first = not (self._version or self._failed_lists)
@@ -200,8 +190,6 @@ class ListWatch:
                 self._link.failed(error)
                 raise
             self._link.succeeded()
-        if not self._watched:
-            FIRST_LISTS.trigger()
         self._failed_lists = 0
         self._version = version
         self._outages = self._link.outages
@@ -243,13 +231,15 @@ class ListWatch:
             await self._link.back_off(self._failed_watches - 1, longest=longest)
 
     async def _open(self) -> Stream:
-        if not self._watched:
-            self._watched = True
-            await self._link.wait_for_lists()
-            await asyncio.sleep(FIRST_WATCH_DELAY)
-            if not self._urgent:
-                await FIRST_LISTS.wait(FIRST_WATCH_DELAY, at_most=FIRST_LISTS_LIMIT)
-            await OPENINGS.wait()
+        if self._watched:
+            return await self._request_watch()
+        self._watched = True
+        await self._link.wait_for_lists()
+        await asyncio.sleep(FIRST_WATCH_DELAY)
+        async with self._link.slots:
+            return await self._request_watch()
+
+    async def _request_watch(self) -> Stream:
         longest = self._seconds() if self._seconds else WATCH_SECONDS
         # Jitter, so that the watches do not all end together.
         seconds = max(1, int(longest * random.uniform(0.9, 1.0)))  # noqa: S311 - no secret

@@ -15,7 +15,6 @@ from dpu_operator.controller import controller as controller_module
 from dpu_operator.controller import wakeups
 from dpu_operator.controller.controller import Controller
 from dpu_operator.kube import listwatch
-from dpu_operator.kube.concurrency import RateLimiter
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.kinds import NODE, OVN_KUBE_CONFIG, SRIOV_NODE_STATE
@@ -225,7 +224,6 @@ async def opened(monkeypatch, *, tenant=(), options=None, **pauses):
     for name, value in (short | pauses).items():
         monkeypatch.setattr(resource_watches if name == "SYNC_TIMEOUT" else wakeups, name, value)
     monkeypatch.setattr(listwatch, "FIRST_WATCH_DELAY", 0.01)
-    monkeypatch.setattr(listwatch, "OPENINGS", RateLimiter(0))
     infra = ApiServer([*example_infra(), kubeconfig_secret(kubeconfig())])
     tenant_server = ApiServer(list(tenant) or tenant_objects(), host="api.tenant.example:6443")
     stage = Stage(infra, tenant_server, monkeypatch, **options or {})

@@ -26,7 +26,7 @@ class WatchGroup:
     Args:
         cluster: the API server. It is not closed here.
         link: the connection state that all watches of that server share.
-        at_once: open each watch right after its first list, instead of spacing the watches out.
+        at_once: open each watch right after its first list, instead of waiting for the other lists.
 
     """
 
@@ -49,7 +49,6 @@ class WatchGroup:
         routine: Callable[[Obj, Obj], bool] = lambda _before, _after: False,
         optional: bool = False,
         seconds: Callable[[], int] | None = None,
-        urgent: bool = False,
     ) -> ObjectStore:
         """Watch an object, or all of its kind if it has no name. An existing watch is left unchanged.
 
@@ -69,7 +68,6 @@ class WatchGroup:
                 seconds=seconds,
                 refusal_delay=delay,
                 sure=not optional,
-                urgent=urgent,
                 at_once=self._at_once,
             )
             budget = self.cluster.budget

@@ -55,7 +55,7 @@ from dpu_operator.model.clusters import (
     Visibility,
 )
 from dpu_operator.model.fields import full_name, text_at
-from dpu_operator.model.kinds import CONFIG_MAP, NODE, POD, SECRET, Kind, Obj
+from dpu_operator.model.kinds import NODE, POD, SECRET, Kind, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import HostWork, Patch, TenantPlan
 from dpu_operator.observe import clusters, credentials, once
@@ -162,10 +162,8 @@ class ResourceWatches:
         space = self.config["metadata"]["namespace"]
         # Secrets first: the tenant is the slowest to read, and can't be contacted without its kubeconfig.
         for kind in sorted(kinds, key=lambda kind: kind != SECRET):
-            # Copies go first, so that changes made while the operator was down are synced before the first plan.
-            urgent = kind in (CONFIG_MAP, SECRET)
             on_change = self._secret_changed if kind == SECRET else functools.partial(self._on_infra, kind)
-            self.namespace.add(Ref(kind, space, ""), on_change=on_change, urgent=urgent)
+            self.namespace.add(Ref(kind, space, ""), on_change=on_change)
         changed = functools.partial(self._on_infra, POD)
         return self.namespace.add(Ref(POD, space, ""), labels=pods, keep=operand_pod, on_change=changed)
 

@@ -18,7 +18,6 @@ from dpu_operator.observe.scope import HOST_OVNKUBE_SELECTOR, OPTIONAL, REQUIRED
 from dpu_operator.observe.watches.account import OwnAccount
 from dpu_operator.observe.watches.drained_hosts import DrainWatches
 from dpu_operator.observe.watches.group import WatchGroup
-from dpu_operator.plan.ovnkube.tenant_copies import COPIED
 
 ACCOUNT_WATCH = TenantKey.OVNKUBE_CONFIG
 """The watch that is restarted to find out whether the operator's account has been revoked."""
@@ -85,7 +84,6 @@ class TenantWatches:
                 on_change=functools.partial(self._on_change, key),
                 optional=key in OPTIONAL,
                 seconds=self._account_watch_seconds if key is ACCOUNT_WATCH else None,
-                urgent=key in COPIED,
             )
 
     def watch_account(self) -> None:

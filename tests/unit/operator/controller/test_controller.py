@@ -14,7 +14,6 @@ from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from dpu_operator.registry import resolver
 from tests.unit.operator.controller.test_planner import change
-from tests.unit.operator.controller.test_reconcile import TENANT_CONFIG, values
 from tests.unit.operator.stage import opened
 from tests.unit.operator.worlds import OPERAND, example_config
 
@@ -103,21 +102,15 @@ async def test_node_events_are_batched_between_plans(monkeypatch):
     assert plans[:40] == 2 * resources
 
 
-async def test_startup_watches_copies_and_dpus_first(monkeypatch):
-    listed = asyncio.Event()
-    monkeypatch.setattr(
-        listwatch, "FIRST_LISTS", SimpleNamespace(trigger=lambda: None, wait=lambda *_, **__: listed.wait())
-    )
+async def test_dpus_are_watched_before_the_resources_own_objects(monkeypatch):
     async with opened(monkeypatch) as stage:
+        monkeypatch.setattr(listwatch, "FIRST_WATCH_DELAY", 3600.0)
         await stage.start()
         await stage.until(stage.reports)
         stage.infra.remove(OPERAND)
-        stage.edit(stage.tenant, TENANT_CONFIG, lambda obj: obj["data"].update(v="1"))
         stage.infra.remove(Ref(NODE, None, "dpu-2"))
-        await stage.until(lambda: "1" in values(stage) and stage.status()["dpus"]["total"] == 2)
+        await stage.until(lambda: stage.status()["dpus"]["total"] == 2)
         assert OPERAND not in stage.infra.objects
-        listed.set()
-        await stage.until(lambda: OPERAND in stage.infra.objects)
 
 
 async def test_deleted_resource_is_freed_without_an_automatic_collection(monkeypatch):
