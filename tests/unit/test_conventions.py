@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 import sysconfig
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -39,6 +40,13 @@ def test_modules_stay_within_the_size_limit():
     lengths = {str(path.relative_to(ROOT)): len(path.read_text(encoding="utf-8").splitlines()) for path in modules()}
     assert len(lengths) > 40
     assert {name: length for name, length in lengths.items() if length > LINE_LIMIT} == {}
+
+
+def test_public_class_name_has_one_meaning_in_the_operator():
+    sources = (path.read_text(encoding="utf-8") for path in (ROOT / PRODUCTS[0]).rglob("*.py"))
+    names = Counter(name for source in sources for name in re.findall(r"^class ([A-Z]\w*)", source, re.MULTILINE))
+    assert len(names) > 100
+    assert [name for name, count in names.items() if count > 1] == []
 
 
 def test_chart_has_the_project_version():

@@ -49,44 +49,71 @@ spec:
       - name: mtu-migration.service
         dropins:
         - name: "90-dpu-network-operator.conf"
-          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+          contents: |
+            # Open vSwitch runs on this host's DPU. The condition is never true.
+            [Unit]
+            ConditionPathExists=!/
       - name: nmstate-configuration.service
         dropins:
         - name: "90-dpu-network-operator.conf"
-          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+          contents: |
+            # Open vSwitch runs on this host's DPU. The condition is never true.
+            [Unit]
+            ConditionPathExists=!/
       - name: openvswitch-ipsec.service
         dropins:
         - name: "90-dpu-network-operator.conf"
-          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+          contents: |
+            # Open vSwitch runs on this host's DPU. The condition is never true.
+            [Unit]
+            ConditionPathExists=!/
       - name: openvswitch.service
         enabled: false
         mask: false
         dropins:
         - name: "90-dpu-network-operator.conf"
-          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+          contents: |
+            # Open vSwitch runs on this host's DPU. The condition is never true.
+            [Unit]
+            ConditionPathExists=!/
       - name: ovs-configuration.service
         enabled: false
         dropins:
         - name: "90-dpu-network-operator.conf"
-          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+          contents: |
+            # Open vSwitch runs on this host's DPU. The condition is never true.
+            [Unit]
+            ConditionPathExists=!/
       - name: ovs-vswitchd.service
         dropins:
         - name: "90-dpu-network-operator.conf"
-          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+          contents: |
+            # Open vSwitch runs on this host's DPU. The condition is never true.
+            [Unit]
+            ConditionPathExists=!/
       - name: ovsdb-server.service
         enabled: false
         dropins:
         - name: "90-dpu-network-operator.conf"
-          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+          contents: |
+            # Open vSwitch runs on this host's DPU. The condition is never true.
+            [Unit]
+            ConditionPathExists=!/
       - name: wait-for-br-ex-up.service
         enabled: false
         dropins:
         - name: "90-dpu-network-operator.conf"
-          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+          contents: |
+            # Open vSwitch runs on this host's DPU. The condition is never true.
+            [Unit]
+            ConditionPathExists=!/
       - name: wait-for-ipsec-connect.service
         dropins:
         - name: "90-dpu-network-operator.conf"
-          contents: "# Open vSwitch runs on this host's DPU. The condition is never true.\n[Unit]\nConditionPathExists=!/\n"
+          contents: |
+            # Open vSwitch runs on this host's DPU. The condition is never true.
+            [Unit]
+            ConditionPathExists=!/
 ---
 apiVersion: sriovnetwork.openshift.io/v1
 kind: SriovOperatorConfig
