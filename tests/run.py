@@ -164,7 +164,12 @@ def _argv(command):
 
 def _pytest(args):
     command = [sys.executable, "-m", "pytest", "-q", f"--junitxml={RESULTS / 'results.xml'}", *args.split()]
-    return subprocess.run(command, check=False).returncode
+    with subprocess.Popen(command) as running:
+        try:
+            return running.wait()
+        except KeyboardInterrupt:
+            running.wait()  # it has got the signal too, and now stops its clusters and prints the failures so far
+            raise
 
 
 def _failures():

@@ -85,7 +85,7 @@ def idle(installed):
     _end(installed)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture
 def long_outage(installed):
     """A second OVNKubeConfig whose tenant connection can be cut. Tests that use it must also request `stage`."""
     with outage.LongOutage(installed) as cut:

@@ -115,7 +115,7 @@ class Tenant(Cluster):
         layout = dataclasses.replace(LAYOUT, labels={"test": self.name, **labels})
         async with traffic.temporary_namespace(self, layout) as space:
             found = await traffic.send(self, space, layout, timeout=3600)
-        return [line for line in traffic_lines(layout, found) if line.outcome != "ok"]
+        return [line for line in traffic_lines(layout, found) if line.result != "ok"]
 
 
 @pytest_asyncio.fixture
@@ -143,7 +143,7 @@ async def test_pods_fit_a_limit_range(tenant, limit):
 async def test_quota_without_node_ports_is_a_warning(tenant):
     tenant.generate("ResourceQuota", spec={"hard": {"limits.cpu": "500m", "services.nodeports": "0"}})
     (line,) = await tenant.verify()
-    assert (line.check, line.outcome, "exceeded quota: default" in line.message) == ("NodePort", "warning", True)
+    assert (line.name, line.result, "exceeded quota: default" in line.message) == ("NodePort", "warning", True)
 
 
 async def test_small_quota_is_named(tenant):

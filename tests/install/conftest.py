@@ -32,10 +32,10 @@ def site(tmp_path_factory):
 
 
 @contextlib.contextmanager
-def openshift_site(folder):
+def openshift_site(folder, **options):
     """Start a site whose infra cluster also has the types and namespaces that the chart expects of OpenShift."""
     monitoring = openshift.Definitions.read(openshift.MONITORING_FILES, openshift.MONITORING)
-    with opened(folder) as made:
+    with opened(folder, **options) as made:
         admin = made.stage.lab.infra.admin
         monitoring.install(admin)
         for name in ("openshift-ovn-kubernetes", "openshift-config", "openshift-config-managed"):
@@ -47,11 +47,15 @@ def openshift_site(folder):
 
 
 @contextlib.contextmanager
-def opened(folder, *, on_openshift=True):
-    """Start a site. Without `on_openshift`, the infra cluster has only the built-in Kubernetes types."""
+def opened(folder, *, on_openshift=True, audited=True):
+    """Start a site. Without `on_openshift`, the infra cluster has only the built-in Kubernetes types.
+
+    With `audited`, the requests of the product's accounts are saved for `rbac_audit`.
+    """
     node = folder / "master-0"
     with Lab(folder, openshift_infra=on_openshift) as lab, RealNode(lab.infra, node) as running:
         yield Site(Helm(folder, lab.infra.direct_kubeconfig), Stage(lab, node), running)
-    rbac_audit.save_requests(lab)
+    if audited:
+        rbac_audit.save_requests(lab)
     for data in ("infra/etcd", "tenant/etcd"):
         shutil.rmtree(folder / data, ignore_errors=True)

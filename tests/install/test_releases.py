@@ -27,7 +27,8 @@ OURS = ("dpu-network-operator", "dpu.openshift.io", "dpu-operator", "dpu-ovnkube
 
 @pytest.fixture
 def site(tmp_path_factory):
-    with openshift_site(tmp_path_factory.mktemp("site")) as made:
+    """Earlier releases have other roles, so their requests prove nothing about today's."""
+    with openshift_site(tmp_path_factory.mktemp("site"), audited=False) as made:
         yield made
 
 

@@ -45,9 +45,7 @@ def verify(switch, tmp_path, usr, monkeypatch):
         for probe in [start(pod) for pod in pods]:
             assert probe.process.wait(60) == 0
             results |= json.loads(probe.status()["containerStatuses"][0]["state"]["terminated"]["message"])
-        return {
-            line.check: line.message for line in traffic_lines(LAYOUT, Traffic(results)) if line.outcome == "failed"
-        }
+        return {line.name: line.message for line in traffic_lines(LAYOUT, Traffic(results)) if line.result == "failed"}
 
     with contextlib.ExitStack() as stack:
         for name, address in (("host", HOST), ("worker", WORKER)):

@@ -104,6 +104,8 @@ class Tenant:
         written = self._upsert(item)
         if status and "observedGeneration" in status:
             status |= {"observedGeneration": written["metadata"].get("generation", status["observedGeneration"])}
+        if status and (collisions := written.get("status", {}).get("collisionCount")):
+            status["collisionCount"] = collisions  # a controller has raised it, and the API server rejects a decrease
         if status and written.get("status") != status:
             try:
                 written = self.admin.replace(written | {"status": status}, "status")
