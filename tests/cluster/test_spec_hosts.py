@@ -208,6 +208,7 @@ def test_command_takes_over_and_the_operator_yields(site):
     tenant = f"--tenant-kubeconfig={site.lab.tenant.admin_kubeconfig}"
     words = ["take-back", FIRST, "--yes", "--timeout=3m", "-f", GIT / "infra/ovnkubeconfig.yaml", tenant]
     with subprocess.Popen([sys.executable, "-m", "dpu_operator.cli", "hosts", *words]) as command:
+        site.stage.wait(lambda: site.states()[0] == "TakingBack", "the command to take the host over")
         site.release()
     assert command.returncode == 0
     site.wait("MovedByCommand", f"has taken {FIRST} back")

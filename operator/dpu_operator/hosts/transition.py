@@ -37,6 +37,11 @@ ERROR, REJECTED, TIMED_OUT, INTERRUPTED = 1, 3, 4, 130
 REPLACEMENT_TIMEOUT = 120.0
 """Seconds for which evicted workloads may stay Pending after their host is back."""
 _SHOWN = 10
+_FINISHED: dict[str | None, str] = {
+    HostProgress.HANDING_OVER: HostProgress.HANDED_OVER,
+    HostProgress.TAKING_BACK: HostProgress.TAKEN_BACK,
+}
+"""An earlier move may finish before a command's first write. That reverses nothing."""
 """Maximum number of node names in one message."""
 
 
@@ -160,7 +165,7 @@ class Transition:
         """Carry out the next step, if one remains."""
         if self.host.progress in self._own_progress:
             self._initial_progress = None
-        elif self.host.progress != self._initial_progress:
+        elif self.host.progress not in (self._initial_progress, _FINISHED.get(self._initial_progress)):
             self.fail(HostFailure(REJECTED, ("Another command has reversed the direction, so this one stops.",)))
             return
         step = self.phases[0].step if self.phases else None

@@ -171,6 +171,19 @@ def test_older_command_yields_to_an_opposite_one(world, command):
     assert world.reboots == []
 
 
+def test_newer_command_continues_if_the_older_one_finishes_first(world, command):
+    command.hand_over()
+    world.annotate(HOST, {STATE: "HandingOver"})
+
+    def finish():
+        if command.observations and world.annotations()[STATE] == "HandingOver":
+            world.annotate(HOST, {STATE: "HandedOver"})
+
+    command.meanwhile = finish
+    command.take_back()
+    world.assert_own_network()
+
+
 def test_max_unavailable_is_left_alone(world, command):
     world.set_pool("dpu-host", maxUnavailable=10)
     assert "up to date" in command("--apply", code=0).out
