@@ -97,7 +97,12 @@ def test_bond_survives_loss_of_either_link(vm):
     vm.sh(f"ip netns exec host ping -q -c 1 -W 60 {BRIDGE_ADDRESS}")
     vm.knob(0, "lag", "switchdev")
     vm.sh(f"ip netns exec host ping -q -c 20 -i 0.2 -W 60 {WIRE_ADDRESS}")
-    seen = json.loads(vm.run("dpu-agent status -o json").stdout)["hardwareOffload"]
+    # Idle flows expire after 10 s, and on a busy machine the command takes longer to start.
+    vm.service("traffic", f"exec ip netns exec host ping -q -i 0.2 {WIRE_ADDRESS}")
+    try:
+        seen = json.loads(vm.run("dpu-agent status -o json").stdout)["hardwareOffload"]
+    finally:
+        vm.sh("systemctl stop traffic")
     assert 0 < seen["offloaded"] <= seen["flows"]
 
 
