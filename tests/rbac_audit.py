@@ -60,6 +60,23 @@ def _tenant_roles():
     yield from yamlfiles.everything(directories.REPOSITORY / "charts/gitops/tenant/hosts.yaml")
 
 
+_UNSEEN_FOR_HOSTS = {
+    "the API server or OpenShift's admission checks it during another request": (
+        ": escalate clusterroles.rbac.authorization.k8s.io dpu-ovnkube",
+        ": use securitycontextconstraints.security.openshift.io nonroot-v2",
+    ),
+    "it follows a list of a type that the lab's tenant does not serve": (
+        ": watch machineosbuilds.machineconfiguration.openshift.io",
+        ": watch machineosconfigs.machineconfiguration.openshift.io",
+        ": watch nodenetworkconfigurationpolicies.nmstate.io",
+        ": list baselineadminnetworkpolicies.policy.networking.k8s.io",
+    ),
+    "only for a verification whose pod does not start, which the cluster tests run as a command": (": list events",),
+    "only for tenants from 4.23 on, whose hosts the cluster tests prepare as a command": (
+        " (Role): create configmaps dpu-hosts",
+        " (Role): patch configmaps dpu-hosts",
+    ),
+}
 SIDES = {
     "infra": Side(
         users=(f"system:serviceaccount:{Account.namespace}:{Account.name}",),
@@ -73,6 +90,11 @@ SIDES = {
     "tenant": Side(
         users=(user_name(OPERATOR), user_name(PODS)),
         roles=_tenant_roles,
+        unseen={
+            f"dpu-operator-hosts{permission}": reason
+            for reason, permissions in _UNSEEN_FOR_HOSTS.items()
+            for permission in permissions
+        },
         # `gather` collects more if the account is allowed to read more.
         tried=frozenset(
             {(kind.plural, "") for kind in (*gathered.OF_TENANT, *gathered.OF_TENANT_CLUSTER)}

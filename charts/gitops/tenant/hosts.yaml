@@ -466,6 +466,12 @@ rules:
   - machineconfiguration.openshift.io
   resources:
   - machineconfigpools
+  - machineconfigs
+  verbs:
+  - list
+- apiGroups:
+  - machineconfiguration.openshift.io
+  resources:
   - machineosbuilds
   - machineosconfigs
   verbs:
@@ -504,7 +510,6 @@ rules:
   - dpu-host
   verbs:
   - list
-  - watch
 - apiGroups:
   - machineconfiguration.openshift.io
   resources:
@@ -584,12 +589,6 @@ rules:
   verbs:
   - list
   - watch
-- apiGroups:
-  - machineconfiguration.openshift.io
-  resources:
-  - machineconfigs
-  verbs:
-  - list
 - apiGroups:
   - nmstate.io
   resources:
@@ -695,15 +694,6 @@ rules:
   - list
   - watch
 - apiGroups:
-  - apps
-  resources:
-  - daemonsets
-  resourceNames:
-  - sriov-device-plugin
-  verbs:
-  - list
-  - watch
-- apiGroups:
   - sriovnetwork.openshift.io
   resources:
   - sriovoperatorconfigs
@@ -779,15 +769,6 @@ metadata:
     app.kubernetes.io/managed-by: dpu-network-operator
 rules:
 - apiGroups:
-  - k8s.cni.cncf.io
-  resources:
-  - network-attachment-definitions
-  resourceNames:
-  - dpu
-  verbs:
-  - list
-  - watch
-- apiGroups:
   - ""
   resources:
   - configmaps
@@ -795,7 +776,6 @@ rules:
   - dpu-hosts
   verbs:
   - list
-  - watch
 - apiGroups:
   - ""
   resources:
@@ -811,40 +791,6 @@ kind: RoleBinding
 metadata:
   name: dpu-operator-hosts
   namespace: default
-  labels:
-    app.kubernetes.io/managed-by: dpu-network-operator
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: dpu-operator-hosts
-subjects:
-- kind: ServiceAccount
-  name: dpu-operator
-  namespace: dpu-network-operator
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: dpu-operator-hosts
-  namespace: openshift-ovn-kubernetes
-  labels:
-    app.kubernetes.io/managed-by: dpu-network-operator
-rules:
-- apiGroups:
-  - k8s.cni.cncf.io
-  resources:
-  - network-attachment-definitions
-  resourceNames:
-  - default
-  verbs:
-  - list
-  - watch
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: dpu-operator-hosts
-  namespace: openshift-ovn-kubernetes
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
 roleRef:

@@ -41,11 +41,13 @@ _OS_BUILDS = Ref(MACHINE_OS_BUILD, None, "")
 HOST_OBJECTS = (
     POOLS, _OS_CONFIGS, _OS_BUILDS, CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE
 )  # fmt: skip
+NEVER_WATCHED = frozenset({POOLS, POOL_REF, HOSTS_REF})
+"""The order of a transition's steps depends on these, and a watch may be behind."""
 
 
 def settings(namespace: str, keys: Iterable[TenantKey]) -> set[Ref]:
-    """Return what `read_tenant` reads, except for the objects on which the order of a transition's steps depends."""
-    return {*HOST_OBJECTS, *(key.ref(namespace) for key in keys)} - {POOLS, POOL_REF, HOSTS_REF}
+    """Return what `read_tenant` reads, as far as it may be watched."""
+    return {*HOST_OBJECTS, *(key.ref(namespace) for key in keys)} - NEVER_WATCHED
 
 
 async def read_tenant(
