@@ -69,9 +69,11 @@ _UNSEEN_FOR_HOSTS = {
         ": watch machineosbuilds.machineconfiguration.openshift.io",
         ": watch machineosconfigs.machineconfiguration.openshift.io",
         ": watch nodenetworkconfigurationpolicies.nmstate.io",
+    ),
+    "only if a verification's pod does not start or its policy is rejected, which the tests try as a command": (
+        ": list events",
         ": list baselineadminnetworkpolicies.policy.networking.k8s.io",
     ),
-    "only for a verification whose pod does not start, which the cluster tests run as a command": (": list events",),
     "only for tenants from 4.23 on, whose hosts the cluster tests prepare as a command": (
         " (Role): create configmaps dpu-hosts",
         " (Role): patch configmaps dpu-hosts",
