@@ -50,7 +50,7 @@ class Condition:
 class Problem(NamedTuple):
     """A reason, a message that describes the problem, and a hint on how to fix it.
 
-    In `plan.pods`, both are clauses without a final period, which become part of a sentence about the DPU.
+    In `plan.pods`, both are clauses without a final period, which become part of a message about the DPU.
     """
 
     reason: Reason

@@ -42,7 +42,7 @@ class Reason(enum.StrEnum):
 
     @property
     def description(self) -> str:
-        """The meaning as a full sentence, without Markdown links."""
+        """The meaning as a message: capitalized, with a final period, and without Markdown links."""
         plain = re.sub(r"\[([^]]+)\]\([^)]*\)", r"\1", self.meaning)
         return f"{plain[:1].upper()}{plain[1:].rstrip('.')}."
 
