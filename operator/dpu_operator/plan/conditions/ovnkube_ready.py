@@ -9,7 +9,7 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.model.prose import listed
-from dpu_operator.model.reasons import Reason
+from dpu_operator.model.reasons import Course, Reason
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import differs, is_ours
@@ -63,7 +63,8 @@ def _with_rejected_settings(result: Condition, problems: Sequence[Problem]) -> C
     if rejected is None or result.reason is rejected.reason:
         return result
     message = f"The pods keep their current settings. {rejected.message}"
-    if result.status is Truth.TRUE:
+    # A host may await its hand-over indefinitely, so that reason must not hide this one.
+    if result.status is Truth.TRUE or result.reason.course is Course.PLANNED:
         return _ready(Truth.FALSE, rejected.reason, message)
     return dataclasses.replace(result, message=f"{result.message} {message}")
 

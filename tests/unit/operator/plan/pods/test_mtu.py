@@ -7,6 +7,8 @@ from dpu_operator.plan.partial.replan import full_plan
 from dpu_operator.plan.pods import underlay
 from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport, State
+from tests.unit.operator.plan.health import faults
+from tests.unit.operator.plan.health.test_records import own_network
 from tests.unit.operator.worlds import NOW, OPERAND, TREE, config_map, healthy
 
 
@@ -107,3 +109,16 @@ def test_every_plan_is_full_during_the_hold(mtu, partial):
     set_tenant(world, mtu)
     world.converge()
     assert (full_plan(world.infra(), world.tenant, tree=TREE)[1] is not None) is partial
+
+
+@pytest.mark.parametrize(("mtu", "reason"), [(8900, "MtuTooSmall"), ("large", "TenantSettingsMalformed")])
+def test_host_that_awaits_its_hand_over_hides_no_held_settings(mtu, reason):
+    seen = faults.world()
+    own_network(seen)
+    report(seen, 1500, 1500, 1500)
+    seen.converge()
+    assert (seen.condition("OvnKubeReady").reason, seen.report()["Degraded"]) == ("WaitingForHandOver", "False")
+    set_tenant(seen, mtu)
+    seen.converge()
+    status = seen.report()
+    assert (seen.condition("OvnKubeReady").reason, status["Degraded"], status["Available"]) == (reason, "True", "True")
