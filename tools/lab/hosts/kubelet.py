@@ -43,7 +43,10 @@ def daemon_set_pod(api: Client, namespace: str, app: str, node: str) -> Object:
 def report_pod(api: Client, pod: Object, failure: Failure | None) -> None:
     """Write a pod's status if it has changed. The annotation also keeps kwok from making the pod ready."""
     mark = repr(failure) if failure else None
-    if (pod["metadata"].get("annotations") or {}).get(kwok.HOLD) == mark and kwok.is_ready(pod) == (failure is None):
+    marked = (pod["metadata"].get("annotations") or {}).get(kwok.HOLD) == mark
+    # A patch that kwok had prepared before the annotation may arrive after ours, and complete the init containers.
+    overwritten = failure is not None and failure.init and pod.get("status", {}).get("phase") != "Pending"
+    if marked and kwok.is_ready(pod) == (failure is None) and not overwritten:
         return
     api.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {kwok.HOLD: mark}}}, namespace_of(pod))
     ready = {"type": "Ready", "status": "False" if failure else "True"}
