@@ -1,26 +1,17 @@
-"""Run the Operator Lifecycle Manager's two controllers and a catalog against the lab's infra cluster.
-
-They listen on all addresses and on fixed ports, so they run in their own network namespace. Its only route out is a
-proxy to the infra API server.
-"""
+"""Run the Operator Lifecycle Manager's two controllers and a catalog against the lab's infra cluster."""
 
 import json
 import shutil
-import socket
 import subprocess
-from concurrent.futures import ThreadPoolExecutor
 
 import yaml
-from pyroute2 import netns
 
 from tools import yamlfiles
 from tools.bundle import SERVICE, bundle, catalog, write
 from tools.lab import operator_run
 from tools.lab.cluster.client import name_of
 from tools.lab.cluster.openshift import wait_established
-from tools.lab.cluster.proxy import ProxyThread
-from tools.programs import binaries, gobuild, processes
-from tools.programs.waiting import eventually
+from tools.programs import binaries, gobuild
 
 CATALOGS = "openshift-marketplace"
 """OpenShift's namespace for catalogs that are available cluster-wide."""
@@ -29,30 +20,14 @@ _DEFINITIONS = "deploy/chart/crds"
 
 
 class Olm:
-    """A context manager that runs OLM. `offer` sets the contents of its catalog."""
+    """OLM, among isolated `programs`. `offer` sets the contents of its catalog."""
 
-    def __init__(self, infra, folder):
+    def __init__(self, infra, programs):
         self._infra = infra
-        self._folder = folder
-        self._programs = []
-        self._proxy = None
+        self._programs = programs
+        self._folder = programs.folder
 
-    def __enter__(self):
-        """Start OLM, and clean up if that fails."""
-        try:
-            self._up()
-        except BaseException:
-            self.__exit__()
-            raise
-        return self
-
-    def __exit__(self, *_):
-        for each in reversed(self._programs):
-            each.stop()
-        if self._proxy is not None:
-            self._proxy.close()
-
-    def _up(self):
+    def start(self):
         """Install the CRDs, without which the controllers exit, and then start the controllers."""
         admin = self._infra.admin
         items = yamlfiles.everything(gobuild.module_folder("olm", gobuild.OLM) / _DEFINITIONS)
@@ -60,15 +35,6 @@ class Olm:
             admin.create(item)
         for space in (CATALOGS, "operator-lifecycle-manager"):
             operator_run.namespace(admin, space, {})
-        self._network = processes.start(
-            "network",
-            ["unshare", "--net", "sh", "-c", "ip link set lo up && echo up && exec sleep infinity"],
-            self._folder,
-        )
-        self._programs.append(self._network)
-        eventually(lambda: "up" in self._network.log_tail(), "a separate network namespace")
-        port = self._infra.ports.api
-        self._proxy = ProxyThread(port, port, self._listener(port))
         wait_established(admin, {name_of(each) for each in items})
         # OLM does not watch an operator's Upgradeable condition. By default it rechecks every five minutes.
         self._start("olm", "--namespace=operator-lifecycle-manager", "--interval=5s")
@@ -98,25 +64,11 @@ class Olm:
 
     def withdraw(self):
         """Stop serving the catalog."""
-        for each in self._programs:
-            if each.name == "opm":
-                each.stop()
+        self._programs.stop("opm")
 
     def log_text(self):
         """Return the catalog controller's log."""
         return (self._folder / "catalog.log").read_text()
 
     def _start(self, name, *arguments):
-        enter = ["nsenter", f"--net=/proc/{self._network.pid}/ns/net", "--"]
-        env = {"KUBECONFIG": str(self._infra.direct_kubeconfig)}
-        self._programs.append(processes.start(name, [*enter, binaries.path(name), *arguments], self._folder, env=env))
-
-    def _listener(self, port):
-        """Return a listening socket in OLM's network namespace. Only the thread that creates it has to enter there."""
-
-        def there():
-            netns.setns(f"/proc/{self._network.pid}/ns/net")
-            return socket.create_server(("127.0.0.1", port))
-
-        with ThreadPoolExecutor(1) as thread:
-            return thread.submit(there).result()
+        self._programs.start(name, binaries.path(name), *arguments)

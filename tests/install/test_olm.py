@@ -16,6 +16,7 @@ from tests import rbac_audit
 from tests.cluster import health
 from tests.install.conftest import Site
 from tests.install.helm import IMAGES, RELEASE
+from tests.install.isolated import isolated_programs
 from tests.install.olm import ADDRESS, CATALOGS, Olm
 from tests.install.shell import Shell
 from tests.unit.docpages import blocks, page, section
@@ -142,7 +143,9 @@ def uninstall():
 
 @pytest.fixture(scope="module")
 def olm_site(site, tmp_path_factory):
-    with Olm(site.stage.lab.infra, tmp_path_factory.mktemp("olm")) as olm:
+    with isolated_programs(site.stage.lab.infra, tmp_path_factory.mktemp("olm")) as programs:
+        olm = Olm(site.stage.lab.infra, programs)
+        olm.start()
         yield OlmSite(site, olm, Shell(site.helm, tmp_path_factory.mktemp("shell")))
 
 

@@ -331,7 +331,7 @@ def test_support_matrix_matches_the_code():
 
 def test_documented_env_overrides_match_the_code():
     text = section(page("api.md"), "## Which DPU belongs to which tenant node")
-    listed = code_spans(text.partition("may also set")[2])
+    listed = [name for names, _, source in rows(text) if "`env-overrides`" in source for name in code_spans(names)]
     assert sorted(listed) == sorted(variables.PERMITTED)
     assert f"`{overrides.TENANT_NODE_VARIABLE}=<tenant node>`" in text
     assert f"`{objects.TENANT_NODE_ANNOTATION}`" in text
@@ -368,12 +368,13 @@ def test_documented_numbers_match_the_code():
 FOLLOWED_BY = {
     **dict.fromkeys(reader.PAGES, "install/test_docs.py"),
     **dict.fromkeys(("gitops.md", "verify.md", "features.md"), "install/test_topic_pages.py"),
+    "olm-v1.md": "install/test_olm_v1.py",
     "ten-commands.md": "install/test_ten_commands.py",
     "troubleshooting.md": "install/test_docs.py",
     "quickstart.md": "lab/test_demo.py",
     "agent.md": "dpu/test_agent_console.py",
 }
-NOT_FOLLOWED = {"olm-v1.md": "the page says so", "development.md": "it runs the tests", "architecture.md": "diagrams"}
+NOT_FOLLOWED = {"development.md": "it runs the tests", "architecture.md": "diagrams"}
 
 
 def test_every_page_with_commands_has_a_test_that_follows_it():
