@@ -8,6 +8,7 @@ import pytest
 from dpu_agent.config import LAST_GOOD
 from dpu_shared.host_config import PATH
 from dpu_shared.steps import Disruption
+from tests.unit.docpages import blocks, page, section
 from tests.unit.typed_commands import ON_A_DPU, commands, filled
 from tools.virtual_dpu.dpu import (
     CommandResult,
@@ -84,6 +85,12 @@ def test_observation_gives_same_plan_offline(done, tmp_path):
     assert (here.rc, here.steps, here.held) == (0, [], [])
     there = elsewhere(command(done, "observe -o json").stdout, tmp_path)
     assert there == CommandResult(0, here.document, "")
+
+
+@pytest.mark.long
+def test_commands_of_the_manual_work(done):
+    _, text = next(blocks(section(page("agent.md"), "## On the console")))
+    assert "Ready (AsConfigured)" in done.sh(f"set -e; cd /run\n{text}", timeout=300)
 
 
 def test_commands_work_without_ovsdb_or_network(dark, tmp_path):

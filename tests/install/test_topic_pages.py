@@ -1,40 +1,65 @@
 """Follow gitops.md, verify.md and features.md in the lab of `test_releases.py`, with this checkout's release."""
 
+import re
+from contextlib import contextmanager
 from types import SimpleNamespace
 
 import pytest
 import yaml
 
+from tests.cluster.test_conditions import report
 from tests.cluster.test_spec_hosts import simulated_probes
+from tests.cluster.test_upgrade import infra
 from tests.install.reader import Reader
 from tests.install.test_docs import ADD_TENANT, reader
 from tests.install.test_releases import ADMIN, agents, site, stage
 from tools.lab.cluster import mco
+from tools.lab.cluster.client import name_of
+from tools.lab.lab import DPUS
+from tools.lab.tenant.tenant import NAMESPACE
+from tools.lab.tenant.upgrade import NetworkOperator
 
 __all__ = ["agents", "reader", "site", "stage"]
 
 pytestmark = pytest.mark.long
 
+ATTACHMENT = "NetworkAttachmentDefinition"
+OFFLOAD_CONFIG = ("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")
 
-def test_commands_of_the_topic_pages_work(site, stage, reader, agents):
+
+@pytest.fixture
+def topics(stage, reader, agents):
+    """A reader of the three pages, and a tenant whose DPUs are configured."""
     stage.lab.start_hosts()
-    shell, tenant = reader.shell, stage.lab.tenant.admin
-    tenant.delete("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")  # the lab's has its own name
-    for step in ("helm install dpu-network-operator", "cat > tenant-1", "node dpu-$i"):
+    stage.lab.tenant.admin.delete(*OFFLOAD_CONFIG)  # the lab's names its own resource
+    for step in ("helm install dpu-network-operator", "cat > tenant-1", "node dpu-$i", ADD_TENANT):
         reader.run_block(step)
-    reader.run_block(ADD_TENANT)
     stage.wait_condition("HostsConfigured", "True", timeout=120)
-    topics = Reader(shell, pages=("gitops.md", "verify.md", "features.md"))
+    return Reader(reader.shell, pages=("gitops.md", "verify.md", "features.md"))
 
-    with simulated_probes(SimpleNamespace(tenant=tenant), [""]):
+
+@pytest.mark.timeout(1200)
+def test_commands_of_the_topic_pages_work(stage, topics):
+    with simulated_probes(SimpleNamespace(tenant=stage.lab.tenant.admin), [""]):
         hand_over_from_a_file(topics)
+        raise_the_mtu(stage, topics)
         assert topics.run_block("dpu-operator verify").startswith("ok ")
 
     assert "features" in topics.run_block("--upgrade-to 4.22.1", **{"4.22.1": "4.20.3"})
-    set_the_ports_mtu(stage, topics)
-    topics.skip_block("--primary-networks", "tests/ovn/test_primary_network.py needs a real ovnkube for that")
-    topics.skip_block("kind: UserDefinedNetwork", "the lab has no controller for it")
+    topics.skip_block("--primary-networks", "the next test has a release for it")
+    topics.skip_block("kind: UserDefinedNetwork", "tests/ovn/test_primary_network.py applies it with a real ovnkube")
     assert topics.left == []
+
+
+def test_hosts_are_prepared_for_primary_networks(stage, topics):
+    network = NetworkOperator(stage.lab.tenant.admin)
+    infra(stage, "4.23.0")
+    for move in (network.aim, network.hosts, network.nodes, network.control_plane):
+        move("4.23.0")
+    metadata = {"name": "default", "namespace": NAMESPACE}  # ovnkube-control-plane creates it
+    stage.lab.tenant.admin.create({"apiVersion": "k8s.cni.cncf.io/v1", "kind": ATTACHMENT, "metadata": metadata})
+    topics.run_block("--primary-networks")
+    assert stage.lab.tenant.admin.get(*OFFLOAD_CONFIG)["data"]["mgmt-port-resource-count"] == "4"
 
 
 def hand_over_from_a_file(topics):
@@ -50,12 +75,52 @@ def hand_over_from_a_file(topics):
     assert shell.watch(watch, until="2 Served").count("  Served") == 2
 
 
+def raise_the_mtu(stage, topics):
+    """The tenant starts before the last DPU is ready, so that the operator must hold the change back."""
+    network = NetworkOperator(stage.lab.tenant.admin)
+    for dpu, mtu in zip(DPUS, (9000, 9000, 1500), strict=True):
+        report(stage, dpu, bridge_mtu=mtu, uplink_mtu=mtu)
+    topics.run_block('"from":1400')
+    network.render_mtu()
+    stage.wait_condition("OvnKubeReady", "False", reason="MtuTooSmall", contains=DPUS[2])
+    assert dpus_mtu(stage) == {"mtu": "1400"}
+
+    with rollout(stage, {"mtu": "8900", "routable-mtu": "1400"}):
+        report(stage, DPUS[2], bridge_mtu=9000, uplink_mtu=9000)
+    set_the_ports_mtu(stage, topics)
+    with rollout(stage, {"mtu": "8900"}):
+        topics.run_block('"migration":null')
+        network.render_mtu()
+
+
+def dpus_mtu(stage):
+    text = stage.lab.infra.admin.get("v1/ConfigMap", "ovnkube-config-dpu", "tenant-1")["data"]["ovnkube.conf"]
+    return dict(re.findall(r'(?m)^(mtu|routable-mtu)="(\d+)"', text))
+
+
+@contextmanager
+def rollout(stage, mtu):
+    """After the block, wait until every DPU has a new pod with these settings. The third host is not handed over."""
+
+    def pods():
+        return {name_of(pod) for pod in stage.lab.infra.admin.list("v1/Pod", "tenant-1", labels="app=ovnkube-node")}
+
+    before = pods()
+    yield
+    stage.wait(lambda: len(pods() - before) == len(DPUS), "a new pod on each DPU", timeout=180)
+    stage.wait_condition("OvnKubeReady", "False", reason="WaitingForHandOver", contains="2 of 3 pods")
+    assert dpus_mtu(stage) == mtu
+
+
 def set_the_ports_mtu(stage, topics):
+    # The pods of the verifications would block the hosts' drains, as long as nothing empties their namespaces.
+    stage.lab.tenant.stop_program("kube-controller-manager")
+    stage.lab.tenant.start_controller_manager("namespace-controller")
     config, tenant = topics.skip_block("kind: MachineConfig\n", "it is for the tenant"), stage.lab.tenant.admin
     topics.shell.run(f"kubectl --kubeconfig {ADMIN} apply -f -", stdin=config)
 
     def applied():
-        sources = tenant.get(mco.POOL, "dpu-host")["spec"]["configuration"]["source"]
+        sources = tenant.get(mco.POOL, "dpu-host")["status"]["configuration"]["source"]
         return "99-worker-dpu-port-mtu" in [each["name"] for each in sources]
 
-    stage.wait(applied, "the hosts to inherit the MachineConfig")
+    stage.wait(applied, "the hosts to run the MachineConfig", timeout=120)

@@ -8,14 +8,15 @@ import os
 import subprocess
 
 import pytest
+import yaml
 
-from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL, PRIMARY_LABEL
-from dpu_operator.model.objects import RESOURCE_ANNOTATION
+from dpu_operator.hosts.plan.virtual_functions import PRIMARY_LABEL
 from tests.ovn.real import workload
 from tests.ovn.real.cluster import HOST, WORKER
 from tests.ovn.real.ovnkube import Ovnkube
 from tests.ovn.real.site import ON_WORKER, Site
 from tests.ovn.real.worker import DPU_HOST, PODS_NAMESPACE
+from tests.unit.docpages import blocks, page
 
 ATTACHMENT = "k8s.cni.cncf.io/v1/NetworkAttachmentDefinition"
 FOR_HOSTS, FOR_WORKERS = f"{PODS_NAMESPACE}-blue-hosts", f"{PODS_NAMESPACE}-blue-workers"
@@ -47,23 +48,13 @@ def has_vrfs():
 
 
 def create_network(site):
-    """Create the network as docs/features.md describes, and extend it to a namespace for ordinary workers."""
+    """Create the objects of docs/features.md, and extend the network to a namespace for ordinary workers."""
     tenant = site.cluster.tenant
-    for name, labels in ((FOR_HOSTS, {NAMESPACE_LABEL: ""}), (FOR_WORKERS, {})):
-        metadata = {"name": name, "labels": {PRIMARY_LABEL: "", **labels}}
-        tenant.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
-    tenant.create(
-        {
-            "apiVersion": "k8s.ovn.org/v1",
-            "kind": "UserDefinedNetwork",
-            "metadata": {
-                "name": "blue",
-                "namespace": FOR_HOSTS,
-                "annotations": {RESOURCE_ANNOTATION: "openshift.io/podvf"},
-            },
-            "spec": {"topology": "Layer2", "layer2": {"role": "Primary", "subnets": ["10.200.0.0/24"]}},
-        }
-    )
+    ((_, text),) = (each for each in blocks(page("features.md")) if "kind: UserDefinedNetwork" in each[1])
+    for item in yaml.safe_load_all(text.replace(": shop", f": {FOR_HOSTS}")):
+        tenant.create(item)
+    metadata = {"name": FOR_WORKERS, "labels": {PRIMARY_LABEL: ""}}
+    tenant.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
     rendered = site.wait(lambda: tenant.find(ATTACHMENT, "blue", FOR_HOSTS), "the network's attachment")
     config = json.loads(rendered["spec"]["config"]) | {"netAttachDefName": f"{FOR_WORKERS}/blue"}
     copy = {"metadata": {"name": "blue", "namespace": FOR_WORKERS}, "spec": {"config": json.dumps(config)}}

@@ -1,10 +1,11 @@
-"""Simulate a tenant upgrade or rollback by changing its objects as its network operator would.
+"""Simulate a tenant's upgrade, rollback or MTU migration by changing its objects as its network operator would.
 
 See shouldUpdateOVNKonUpgrade in pkg/network/ovn_kubernetes.go of openshift/cluster-network-operator. An upgrade updates
 the nodes first and the control plane last; a rollback updates the control plane first. ovnkube-node-dpu-host is never
 held back.
 """
 
+import re
 from dataclasses import dataclass
 
 from tools.lab.cluster.client import Client, Object
@@ -13,6 +14,7 @@ from tools.lab.tenant.tenant import NAMESPACE
 RELEASE = "release.openshift.io/version"
 DAEMON_SET, DEPLOYMENT = "apps/v1/DaemonSet", "apps/v1/Deployment"
 CLUSTER_VERSION = "config.openshift.io/v1/ClusterVersion"
+NETWORK = "operator.openshift.io/v1/Network"
 
 
 @dataclass(frozen=True)
@@ -41,6 +43,20 @@ class NetworkOperator:
         """Move ovnkube-control-plane to the release. Unless `done`, its rollout is incomplete."""
         written = self._annotate(DEPLOYMENT, "ovnkube-control-plane", release)
         self._status(DEPLOYMENT, "ovnkube-control-plane", {"updatedReplicas": 2 if done else 1}, written)
+
+    def render_mtu(self) -> None:
+        """Write the Network's MTU to ovnkube.conf. In a migration, routes keep the smaller of its two values.
+
+        See renderOVNKubernetes in the same upstream file.
+        """
+        spec = self.admin.get(NETWORK, "cluster")["spec"]
+        if migration := spec.get("migration", {}).get("mtu", {}).get("network"):
+            lines = f'mtu="{max(migration.values())}"\nroutable-mtu="{min(migration.values())}"'
+        else:
+            lines = f'mtu="{spec["defaultNetwork"]["ovnKubernetesConfig"]["mtu"]}"'
+        text = self.admin.get("v1/ConfigMap", "ovnkube-config", NAMESPACE)["data"]["ovnkube.conf"]
+        data = {"ovnkube.conf": re.sub(r"(?m)^mtu=.*(\nroutable-mtu=.*)?", lines, text)}
+        self.admin.patch("v1/ConfigMap", "ovnkube-config", {"data": data}, NAMESPACE)
 
     def _annotate(self, kind: str, name: str, release: str) -> Object:
         return self.admin.patch(kind, name, {"metadata": {"annotations": {RELEASE: release}}}, NAMESPACE)
