@@ -140,13 +140,12 @@ class Reconciler:
 
         # Observe
         await self.watches.refresh()
-        self._synced = not (wait := self.watches.wait_for_responses())
-        if wait:
+        if wait := self._wait_for_responses():
             return wait
 
         # Plan
         infra, plan = await self._plan()
-        if wait := self.watches.wait_for_responses():
+        if wait := self._wait_for_responses():
             return wait  # the plan has started more watches
 
         # Apply, and plan again from the result
@@ -161,8 +160,7 @@ class Reconciler:
         self._tokens.offer(plan.renewals, self.watches.verified_client)
 
         # Report
-        if not failures and (wait := self.watches.wait_for_responses(to_report=True)):
-            self._synced = False
+        if not failures and (wait := self._wait_for_responses(to_report=True)):
             return wait
         plan = planning.with_hosts(plan, self._move_hosts(infra))
         await self.status.write(planning.with_failures(plan, tuple(f.message for f in failures)), infra.config)
@@ -171,6 +169,12 @@ class Reconciler:
             return self._back_off()
         self._failures = 0
         return self._next_wakeup(plan)
+
+    def _wait_for_responses(self, *, to_report: bool = False) -> float:
+        """Return how many more seconds to wait for first responses. The last one then starts a reconcile at once."""
+        wait = self.watches.wait_for_responses(to_report=to_report)
+        self._synced = not wait
+        return wait
 
     def _move_hosts(self, infra: InfraCluster) -> HostsReport | None:
         """Offer the snapshot to the worker. This comes last, because it needs all that the status needs."""

@@ -274,6 +274,14 @@ async def test_central_ovn_is_never_reported_as_unknown(monkeypatch):
         assert not stage.reasons() & {"NotObservedYet", "TenantNotRead", "NotProbedYet", "TenantObjectsIncomplete"}
 
 
+async def test_reads_that_a_plan_starts_add_no_pause(monkeypatch):
+    """Only the first plan knows that a tenant with central OVN has certificates to read."""
+    async with opened(monkeypatch, tenant=stored_objects(central())) as stage:
+        monkeypatch.setattr(wakeups, "PAUSE", 3600)
+        await stage.start()
+        await stage.until(lambda: stage.infra.writes)
+
+
 async def test_wait_for_a_silent_tenant_times_out(monkeypatch):
     async with opened(monkeypatch, SYNC_TIMEOUT=0.05) as stage:
         hold = asyncio.Event()
