@@ -1,7 +1,8 @@
 """`make release-check`: run everything that a release needs, in parts.
 
 Each result is saved with the hash of the committed files. Another run on the same files repeats only the parts that
-have not passed, and any other commit starts again. No test gets a second try within a run.
+have not passed, and any other commit starts again. No test gets a second try within a run. Each part has its own
+files, so runs with different parts can overlap.
 """
 
 import argparse
@@ -19,7 +20,7 @@ from xml.etree import ElementTree as ET
 from tests import rbac_audit, run
 from tests.run import BY_FILE, CORES, Phase
 
-STATE = run.RESULTS / "release-check.json"
+STATE = run.RESULTS / "release-check"
 BUILD = ("python -m tools.lab build",)
 REAL_OVNKUBE = " ".join(f"tests/ovn/test_{name}.py" for name in ("path", "verify", "primary_network", "ovnkube"))
 WITHOUT_THEM = " ".join(f"--ignore={path}" for path in REAL_OVNKUBE.split()[:-1])
@@ -60,38 +61,42 @@ def main():
         print("error: There are uncommitted changes. Commit them, so that the check is of a commit.", file=sys.stderr)
         return 1
     os.environ["LONG_TESTS"] = "1"
-    files = _git("rev-parse", "HEAD^{tree}")
-    results = _saved_results(files)
+    folder = _folder_for_results()
     try:
         for part in PARTS:
-            if part.phase.name in selected and results.get(part.phase.name, {}).get("result") != "passed":
-                results[part.phase.name] = _run(part, results)
-                STATE.write_text(json.dumps({"files": files, "results": results}, indent=1))
+            name = part.phase.name
+            if name in selected and _saved(folder, name)["result"] != "passed":
+                (folder / f"{name}.json").write_text(json.dumps(_run(part, folder)))
     except KeyboardInterrupt:
         return 130
     finally:
-        print("\n".join(["", f"Release check of {_git('rev-parse', '--short', 'HEAD')}:", *_report(names, results)]))
-    return int(any(results.get(name, {}).get("result") not in ("passed", "skipped") for name in names))
+        print("\n".join(["", f"Release check of {_git('rev-parse', '--short', 'HEAD')}:", *_report(names, folder)]))
+    return int(any(_saved(folder, name)["result"] not in ("passed", "skipped") for name in names))
 
 
-def _saved_results(files):
-    STATE.parent.mkdir(exist_ok=True)
-    saved = json.loads(STATE.read_text()) if STATE.exists() else {}
-    if saved.get("files") == files:
-        return saved["results"]
-    shutil.rmtree(rbac_audit.SAVED_REQUESTS, ignore_errors=True)  # the requests of other code prove nothing
-    return {}
+def _folder_for_results():
+    folder = STATE / _git("rev-parse", "HEAD^{tree}")
+    if not folder.exists():
+        shutil.rmtree(STATE, ignore_errors=True)
+        shutil.rmtree(rbac_audit.SAVED_REQUESTS, ignore_errors=True)  # the requests of other code prove nothing
+        folder.mkdir(parents=True, exist_ok=True)
+    return folder
 
 
-def _run(part, results):
+def _saved(folder, name):
+    file = folder / f"{name}.json"
+    return json.loads(file.read_text()) if file.exists() else {"result": "not run", "notes": []}
+
+
+def _run(part, folder):
     if part.variable and not os.environ.get(part.variable):
         return {"result": "skipped", "notes": [f"{part.variable} is not set"]}
-    if missing := [name for name in part.after if results.get(name, {}).get("result") != "passed"]:
+    if missing := [name for name in part.after if _saved(folder, name)["result"] != "passed"]:
         return {"result": "not run", "notes": [f"it needs the part {name}" for name in missing]}
-    report, began, result = run.RESULTS / "results.xml", time.monotonic(), "passed"
+    report, began, result = folder / f"{part.phase.name}.xml", time.monotonic(), "passed"
     report.unlink(missing_ok=True)
     try:
-        run.run_phase(part.phase, again=False)
+        run.run_phase(part.phase, again=False, report=report)
     except run.Failed:
         result = "failed"
     notes = [f"{(time.monotonic() - began) / 60:.0f} min", *(_counts(report) if report.exists() else ())]
@@ -110,9 +115,9 @@ def _counts(report: Path):
     yield from (f"{number} {outcome}" for outcome, number in sorted(outcomes.items()))
 
 
-def _report(names, results):
+def _report(names, folder):
     for name in names:
-        found = results.get(name, {"result": "not run", "notes": []})
+        found = _saved(folder, name)
         yield f"{name:<12} {found['result']:<8} {', '.join(found['notes'])}".rstrip()
 
 

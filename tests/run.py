@@ -22,6 +22,7 @@ from tools.programs import binaries, processes
 CORES = os.cpu_count() or 2
 BY_FILE = "--dist loadfile --no-loadscope-reorder"
 RESULTS = Path(".pytest_cache")
+REPORT = RESULTS / "results.xml"
 CLUSTER = Path("tests/cluster")
 CORE_TESTS = {CLUSTER / f"test_{part}.py" for part in ("crd", "tenant", "conditions", "foreign", "pool", "removal")}
 """The core tests on real control planes, which `make test` runs.
@@ -121,17 +122,17 @@ def main():
     return 0
 
 
-def run_phase(phase, *, again):
+def run_phase(phase, *, again, report=REPORT):
     """Run one phase, and return the tests that passed only on the second try."""
     print(f"\n== {phase.name}", flush=True)
     for command in phase.before:
         _call(command)
     failures = {}
-    if phase.tests and _pytest(phase.tests):
-        failures = _failures()
+    if phase.tests and _pytest(phase.tests, report):
+        failures = _failures(report)
         files = sorted({name.partition("::")[0] for name in failures})
         options = " ".join(word for word in phase.tests.split() if not word.startswith("tests/"))
-        if not (again and files) or _pytest(f"{options} {' '.join(files)}"):
+        if not (again and files) or _pytest(f"{options} {' '.join(files)}", report):
             raise Failed
     for command in phase.after:
         _call(command)
@@ -162,8 +163,8 @@ def _argv(command):
     return [sys.executable if program == "python" else program, *arguments]
 
 
-def _pytest(args):
-    command = [sys.executable, "-m", "pytest", "-q", f"--junitxml={RESULTS / 'results.xml'}", *args.split()]
+def _pytest(args, report):
+    command = [sys.executable, "-m", "pytest", "-q", f"--junitxml={report}", *args.split()]
     with subprocess.Popen(command) as running:
         try:
             return running.wait()
@@ -172,11 +173,11 @@ def _pytest(args):
             raise
 
 
-def _failures():
+def _failures(report):
     """Return the tests that failed in the last run, each with the first line of its error."""
     names = json.loads((RESULTS / "v/cache/lastfailed").read_text())
     messages = {}
-    for case in ET.parse(RESULTS / "results.xml").iter("testcase"):
+    for case in ET.parse(report).iter("testcase"):
         for failure in (*case.iter("failure"), *case.iter("error")):
             messages[f"{case.get('classname')}.{case.get('name')}"] = (failure.get("message") or "").partition("\n")[0]
     found = {}

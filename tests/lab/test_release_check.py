@@ -84,6 +84,17 @@ def test_unselected_part_keeps_the_check_incomplete(check):
     assert check(*parts)[0] == 0
 
 
+def test_overlapping_runs_keep_both_results(check, monkeypatch):
+    parts = part("slow"), part("quick")
+
+    def run_phase(phase, **_):
+        if phase.name == "slow":
+            check(*parts, only=("--only", "quick"))
+
+    monkeypatch.setattr("tests.run.run_phase", run_phase)
+    assert check(*parts, only=("--only", "slow")) == (0, {"slow": "passed 0 min", "quick": "passed 0 min"})
+
+
 def test_skipped_tests_are_reported_with_their_reason(check):
     Path("pytest.ini").write_text("[pytest]")
     Path("test_some.py").write_text(TESTS)
