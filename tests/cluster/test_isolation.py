@@ -189,6 +189,10 @@ def test_large_pending_pods_do_not_suspend_a_tenant(stage):
     def is_copied():
         return "after" in stage.lab.infra.admin.get("v1/ConfigMap", "ovnkube-config", SPACE)["data"]
 
+    def suspensions():
+        return stage.lab.infra.admin.list("v1/Event", SPACE, fields="reason=OverBudget")
+
+    earlier = suspensions()  # a long test leaves its Events
     try:
         for name in names:
             metadata = {"name": name, "namespace": NAMESPACE}
@@ -199,8 +203,7 @@ def test_large_pending_pods_do_not_suspend_a_tenant(stage):
         stage.wait(has_polled, "the operator's first poll of Pending pods")
         tenant.admin.patch("v1/ConfigMap", "ovnkube-config", {"data": {"after": "poll"}}, "openshift-ovn-kubernetes")
         stage.wait(is_copied, "the tenant's change to be copied")
-        events = stage.lab.infra.admin.list("v1/Event", SPACE, fields="reason=OverBudget")
-        assert not [each for each in events if "pods" in each["message"]]
+        assert suspensions() == earlier
     finally:
         for name in names:
             tenant.admin.delete("v1/Pod", name, NAMESPACE)
