@@ -2,7 +2,7 @@
 
 import pytest
 
-from dpu_agent.config import LAST_GOOD
+from dpu_agent.config import LAST_GOOD, UPLINK
 from dpu_shared.host_config import PATH
 from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
@@ -45,8 +45,12 @@ RULES, OFFLOAD, RESTART = "InstallRules", "SetOffload True", "RestartVswitchd"
 SWITCHDEV = [f"SetSwitchdev {function}" for function in FUNCTIONS]
 PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf"]
 ALL = [RULES, *SWITCHDEV, OFFLOAD, RESTART, *PORT]
-DURABLE = [RULES, OFFLOAD, PORT[0], PORT[-1]]
-"""The steps that change the disk. The udev rules are in memory, but the agent saves its configuration before them."""
+DURABLE = [RULES, SWITCHDEV[1], OFFLOAD, PORT[0], PORT[-1]]
+"""The steps that change the disk.
+
+The udev rules and the eswitch modes are in memory. But a run first saves its configuration, and the uplink as soon as
+it finds that in switchdev mode. After a kill, that is the run that changes the second function.
+"""
 
 
 def performed(vm):
@@ -125,6 +129,7 @@ def test_resumes_after_power_loss_at_each_step(vm):
     begin_cold(vm, waiting_after(1))
     assert changes(vm, 1) == [OFFLOAD]
     power_lost(vm)
+    assert FUNCTIONS[0] in vm.read(UPLINK)
     booted(vm)
     assert vm.sh("ovs-vsctl get open_vswitch . other_config:hw-offload").strip() == '"true"'
     # hw-offload was set in an earlier boot, so ovs-vswitchd needs no restart.
