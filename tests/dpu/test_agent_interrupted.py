@@ -48,8 +48,8 @@ ALL = [RULES, *SWITCHDEV, OFFLOAD, RESTART, *PORT]
 DURABLE = [RULES, SWITCHDEV[1], OFFLOAD, PORT[0], PORT[-1]]
 """The steps that change the disk.
 
-The udev rules and the eswitch modes are in memory. But a run first saves its configuration, and the uplink as soon as
-it finds that in switchdev mode. After a kill, that is the run that changes the second function.
+The udev rules and the eswitch modes are in memory. But each run first saves its configuration and the uplink. Switchdev
+mode shows more about the uplink, so the run that changes the second function saves it again.
 """
 
 
@@ -92,6 +92,7 @@ def test_resumes_after_a_kill_at_each_step(vm):
     # Only the disk survives a reboot, and only the DURABLE steps change it.
     changes = {step: disks[number + 1] ^ disks[number] for number, step in enumerate(ALL)}
     assert [step for step, lines in changes.items() if lines] == DURABLE, changes
+    assert {line.split()[-1] for line in changes[SWITCHDEV[1]]} == {UPLINK}
     rows = dpu.database(vm)
     result = dpu.configured(vm)
     assert result.done == []
