@@ -11,16 +11,17 @@ import pytest
 from dpu_operator import cli
 from dpu_operator.hosts.plan.admission import admitted_hosts
 from dpu_operator.hosts.verify.plan import LABEL
+from tests.cluster import health
 from tests.cluster.test_conditions import report
 from tools import yamlfiles
 from tools.lab.cluster import mco
 from tools.lab.cluster.client import kind_of, name_of, namespace_of
+from tools.lab.cluster.writegate import WriteGate
 from tools.lab.hosts.workers import NETWORK_LABEL
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG, config
-from tools.lab.tenant.credentials import HOSTS, PODS
+from tools.lab.tenant.credentials import HOSTS, NAMESPACE, OPERATOR, PODS, mint
 from tools.programs import binaries, directories
-from tools.programs.waiting import eventually
 
 GIT = directories.REPOSITORY / "charts" / "gitops"
 ROLLED_OUT = "HostsRolledOut"
@@ -221,16 +222,20 @@ def test_command_takes_over_and_the_operator_yields(site):
 @pytest.mark.timeout(900)
 def test_operator_is_killed_after_each_write(site):
     site.consent()
-    site.stage.process.kill()
+    stage, tenant, kills = site.stage, site.lab.tenant, 0
+    stage.process.kill()
     site.lab.infra.admin.apply(config(hosts={"names": [FIRST], "verification": "Disabled"}))
-    kills = 0
-    while site.states()[0] != "HandedOver":
-        before = site.writes()
-        site.stage.process.start()
-        eventually(lambda before=before: site.writes() > before, "the next write", timeout=120, every=0.01)
-        site.stage.process.kill()
-        kills += 1
-    site.stage.process.start()
+    with WriteGate(tenant, mint(tenant.admin, NAMESPACE, OPERATOR)) as gate:
+        health.put_kubeconfig(stage, gate.access().kubeconfig())
+        while site.states()[0] != "HandedOver":
+            gate.allow(1)
+            stage.process.start()
+            stage.wait(gate.reached.is_set, "the next write", timeout=120)
+            stage.process.kill()
+            kills += 1
+            assert kills < 30, f"every start repeats a write: {gate.writes}"
+    health.put_kubeconfig(stage, health.good_kubeconfig(stage))
+    stage.process.start()
     site.wait("HostsMoved")
     assert kills >= 5, "one for the preparation, the cordon, the pool, the label and the uncordon"
     assert not site.tenant.get("v1/Node", FIRST)["spec"].get("unschedulable")
