@@ -37,6 +37,8 @@ TESTERS = ("dpu-lab", "kubectl")
 """The user agents of the clients with which tests try forbidden requests."""
 UNKNOWN_ROLE = "?"
 """A placeholder for the allowing role if the audit log does not name it."""
+BOUND_BESIDE = {"dpu-operator-hosts": "dpu-operator", "dpu-operator-hosts (Role)": "dpu-operator (Role)"}
+"""Roles that an account never holds without another one. If both allow a request, the audit log names either."""
 _ALLOWED = re.compile(r'of ((?:Cluster)?Role) "([^"]+)"')
 
 
@@ -135,6 +137,10 @@ class Permission(NamedTuple):
         """Return whether this permission would allow the request, ignoring bindings."""
         return self[1:4] == use[1:4] and self.name in ("", use.name)
 
+    def is_used_by(self, use):
+        """Return whether this permission may be the one that allowed the request."""
+        return use.role in (self.role, BOUND_BESIDE.get(self.role), UNKNOWN_ROLE) and self.covers(use)
+
 
 def uses(log, users):
     """Return these users' requests in an audit log."""
@@ -191,11 +197,7 @@ def expand_permissions(roles):
 def findings(side, granted, seen, *, all_tests_ran=True):
     """Return messages for requests that no role grants and, if all tests ran, for permissions that none used."""
     granted, seen = list(granted), set(seen)
-    unused = [
-        permission
-        for permission in granted
-        if not any(use.role in (permission.role, UNKNOWN_ROLE) and permission.covers(use) for use in seen)
-    ]
+    unused = [permission for permission in granted if not any(map(permission.is_used_by, seen))]
     refused = {use for use in seen if not use.role and not any(permission.covers(use) for permission in granted)}
     return [
         *(f"granted, and used by no test: {each}" for each in unused if all_tests_ran and str(each) not in side.unseen),

@@ -59,6 +59,12 @@ def test_findings_list_unused_and_missing_verbs():
     assert rbac_audit.findings(SIDE, granted, seen, all_tests_ran=False) == found[1:]
 
 
+def test_request_counts_for_a_role_that_is_bound_beside_the_named_one():
+    granted = [Permission(role, "watch", "", "pods", "") for role in ("dpu-operator", "dpu-operator-hosts", "other")]
+    found = rbac_audit.findings(SIDE, granted, {Use("dpu-operator", "watch", "", "pods", "")})
+    assert found == ["granted, and used by no test: other: watch pods"]
+
+
 def test_permission_granted_by_olm_is_ignored():
     early = Use("", "patch", "operators.coreos.com", "operatorconditions", "dpu-network-operator.v1")
     assert rbac_audit.findings(SIDE, [], {early}) == []
