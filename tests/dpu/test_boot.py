@@ -34,6 +34,8 @@ KEPT = "localhost/kept"
 
 Pulling them takes an emulated CPU half a minute, so only one test and `make demo DPU=vm` do it.
 """
+NO_TIMEOUT = "/usr/lib/systemd/system/dpu-agent-boot.service.d/emulated.conf"
+"""On a busy machine, an emulated CPU spends 50 s of the unit's 85 s on loading the agent."""
 
 
 @pytest.fixture(scope="module")
@@ -42,6 +44,7 @@ def member(shared_dpu_vm, tmp_path_factory):
     with plain_registry(tmp_path_factory.mktemp("registry")) as registry:
         made = Member(shared_dpu_vm, registry)
         made.furnish()
+        made.vm.write(NO_TIMEOUT, "[Service]\nTimeoutStartSec=infinity\n")
         yield made
 
 
