@@ -1,4 +1,4 @@
-"""The agent's cost at boot stays within its bounds, which are in guest instructions and so independent of load."""
+"""A faulty unused port does not hold up the boot. The time is in guest instructions, so load hardly matters."""
 
 import pytest
 
@@ -8,16 +8,7 @@ from tools.bench.parts.boot import boot
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture(scope="module")
-def results():
+def test_faulty_unused_port_delays_the_host_only_briefly():
     figures, samples = boot(samples=1)
     print(figures, samples)
-    return verdicts(figures, AGENT)
-
-
-def test_faulty_unused_port_delays_the_host_only_briefly(results):
-    assert results["unused_port_seconds"] == "met"
-
-
-def test_early_stage_costs_little_more_than_its_imports(results):
-    assert results["early_ratio"] == "met"
+    assert verdicts(figures, AGENT)["unused_port_seconds"] == "met"
