@@ -1,13 +1,15 @@
 """`make release-check`: run everything that a release needs, in parts.
 
 Each result is saved with the hash of the committed files. Another run on the same files repeats only the parts that
-have not passed, and any other commit starts again. No test gets a second try within a run. Each part has its own
-files, so runs with different parts can overlap.
+have not passed. A commit that only edits test modules repeats the parts that use them, and any other commit starts
+again. No test gets a second try within a run. Each part has its own files, so runs with different parts can overlap.
 """
 
 import argparse
+import hashlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -33,15 +35,18 @@ class Part:
     phase: Phase
     variable: str = ""
     after: tuple[str, ...] = ()
+    reads_every_test: bool = False
 
 
 PARTS = (
-    Part(Phase("lint", before=("make --no-print-directory lint",))),
-    Part(Phase("unit", tests=f"-n {CORES + 1} tests/unit tests/wire")),
+    Part(Phase("lint", before=("make --no-print-directory lint",)), reads_every_test=True),
+    Part(Phase("unit", tests=f"-n {CORES + 1} tests/unit tests/wire"), reads_every_test=True),
     Part(Phase("properties", tests=f"-n {CORES + 1} -m hypothesis --hypothesis-profile=many tests/unit tests/wire")),
     Part(Phase("cluster", before=BUILD, tests=f"-n 4 {BY_FILE} tests/cluster")),
     Part(Phase("install", before=BUILD, tests=f"-n 4 {BY_FILE} tests/install tests/lab")),
-    Part(Phase("permissions", after=("python -m tests.rbac_audit",)), after=("cluster", "install")),
+    Part(
+        Phase("permissions", after=("python -m tests.rbac_audit",)), after=("cluster", "install"), reads_every_test=True
+    ),
     Part(Phase("ovn", tests=f"-n {4 * CORES} {WITHOUT_THEM} tests/ovn tests/boot")),
     Part(Phase("ovnkube", before=BUILD, tests=REAL_OVNKUBE), variable="DPU_OVNKUBE"),
     Part(Phase("images", before=BUILD, tests=f"-n {CORES + 1} {BY_FILE} tests/nodes tests/images tests/browser")),
@@ -62,20 +67,21 @@ def main():
         return 1
     os.environ["LONG_TESTS"] = "1"
     folder = _folder_for_results()
+    files = {part.phase.name: folder / f"{part.phase.name}-{_hash(_test_modules(part))}.json" for part in PARTS}
     try:
         for part in PARTS:
             name = part.phase.name
-            if name in selected and _saved(folder, name)["result"] != "passed":
-                (folder / f"{name}.json").write_text(json.dumps(_run(part, folder)))
+            if name in selected and _saved(files[name])["result"] != "passed":
+                files[name].write_text(json.dumps(_run(part, files)))
     except KeyboardInterrupt:
         return 130
     finally:
-        print("\n".join(["", f"Release check of {_git('rev-parse', '--short', 'HEAD')}:", *_report(names, folder)]))
-    return int(any(_saved(folder, name)["result"] not in ("passed", "skipped") for name in names))
+        print("\n".join(["", f"Release check of {_git('rev-parse', '--short', 'HEAD')}:", *_report(files)]))
+    return int(any(_saved(file)["result"] not in ("passed", "skipped") for file in files.values()))
 
 
 def _folder_for_results():
-    folder = STATE / _git("rev-parse", "HEAD^{tree}")
+    folder = STATE / _hash({path: "" if _is_test(path) else content for path, content in _committed().items()})
     if not folder.exists():
         shutil.rmtree(STATE, ignore_errors=True)
         shutil.rmtree(rbac_audit.SAVED_REQUESTS, ignore_errors=True)  # the requests of other code prove nothing
@@ -83,17 +89,42 @@ def _folder_for_results():
     return folder
 
 
-def _saved(folder, name):
-    file = folder / f"{name}.json"
+def _test_modules(part):
+    """Return the test modules that a part runs, and those that these or any other Python file may import."""
+    modules = {path: content for path, content in _committed().items() if path.endswith(".py")}
+    own = tuple(part.phase.tests.split())
+    reached = [path for path in modules if part.reads_every_test or not _is_test(path) or path.startswith(own)]
+    for importer in reached:  # the list grows
+        imports = re.findall(r"^ *(?:from|import) tests\b(?:.*\([^)]*|.*)", Path(importer).read_text(), re.MULTILINE)
+        names = re.findall(r"\btest_\w+", " ".join(imports))
+        reached += [path for path in modules if names and Path(path).stem in names and path not in reached]
+    return {path: modules[path] for path in sorted(reached) if _is_test(path)}
+
+
+def _is_test(path):
+    return re.fullmatch(r"tests/(.+/)?test_\w+\.py", path) is not None
+
+
+def _committed():
+    """Return the mode and hash of each committed file."""
+    entries = (line.split("\t") for line in _git("ls-tree", "-r", "HEAD").splitlines())
+    return {path: content for content, path in entries}
+
+
+def _hash(files):
+    return hashlib.sha256(json.dumps(files).encode()).hexdigest()[:16]
+
+
+def _saved(file):
     return json.loads(file.read_text()) if file.exists() else {"result": "not run", "notes": []}
 
 
-def _run(part, folder):
+def _run(part, files):
     if part.variable and not os.environ.get(part.variable):
         return {"result": "skipped", "notes": [f"{part.variable} is not set"]}
-    if missing := [name for name in part.after if _saved(folder, name)["result"] != "passed"]:
+    if missing := [name for name in part.after if _saved(files[name])["result"] != "passed"]:
         return {"result": "not run", "notes": [f"it needs the part {name}" for name in missing]}
-    report, began, result = folder / f"{part.phase.name}.xml", time.monotonic(), "passed"
+    report, began, result = files[part.phase.name].with_suffix(".xml"), time.monotonic(), "passed"
     report.unlink(missing_ok=True)
     try:
         run.run_phase(part.phase, again=False, report=report)
@@ -115,9 +146,9 @@ def _counts(report: Path):
     yield from (f"{number} {outcome}" for outcome, number in sorted(outcomes.items()))
 
 
-def _report(names, folder):
-    for name in names:
-        found = _saved(folder, name)
+def _report(files):
+    for name, file in files.items():
+        found = _saved(file)
         yield f"{name:<12} {found['result']:<8} {', '.join(found['notes'])}".rstrip()
 
 

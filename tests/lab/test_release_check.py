@@ -22,6 +22,7 @@ def test_needs_a_card():
 
 
 def commit(name, text=""):
+    Path(name).parent.mkdir(parents=True, exist_ok=True)
     Path(name).write_text(text)
     identity = ("-c", "user.name=test", "-c", "user.email=test@example.invalid")
     subprocess.run(["git", "add", "--force", name], check=True)
@@ -64,6 +65,34 @@ def test_new_commit_starts_again(check):
     commit("code")
     assert check(part("once", "mkdir once"))[0] == 1
     assert not Path("requests").exists()
+
+
+@pytest.mark.parametrize(
+    ("edited", "repeated"),
+    [
+        ("a/test_own.py", "a lint"),
+        ("b/test_own_too.py", "b lint"),
+        ("b/test_imported.py", "a b lint"),
+        ("c/test_imported_in_turn.py", "a b lint"),
+        ("c/test_imported_by_helper.py", "a b lint"),
+        ("c/test_unused.py", "lint"),
+        ("c/test_new.py", "a b lint"),
+        ("c/helper.py", "a b lint"),
+    ],
+)
+def test_edited_test_repeats_the_parts_that_use_it(check, monkeypatch, edited, repeated):
+    commit("tests/a/test_own.py", "from tests.b.test_imported import name")
+    commit("tests/b/test_imported.py", "from tests.c import (\n    test_imported_in_turn,\n)")
+    commit("tests/c/helper.py", "import tests.c.test_imported_by_helper")
+    for name in ("b/test_own_too", "c/test_imported_in_turn", "c/test_imported_by_helper", "c/test_unused"):
+        commit(f"tests/{name}.py")
+    parts = *(Part(Phase(name, tests=f"-n 2 tests/{name}")) for name in "ab"), part("lint", reads_every_test=True)
+    ran = []
+    monkeypatch.setattr("tests.run.run_phase", lambda phase, **_: ran.append(phase.name))
+    check(*parts)
+    ran.clear()
+    commit(f"tests/{edited}", "# edited")
+    assert (check(*parts)[0], " ".join(ran)) == (0, repeated)
 
 
 def test_uncommitted_change_is_rejected(check):
