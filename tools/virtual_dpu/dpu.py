@@ -21,6 +21,7 @@ from tools.lab.kubelet import CURRENT, KubeletFiles
 from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
 from tools.virtual_dpu import paths
+from tools.virtual_dpu.gateway_flows import gateway_flows
 from tools.virtual_dpu.image import build
 from tools.virtual_dpu.qemu.guestagent import Result
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, HOST, HOST_ADDRESS, KNOBS, WIRE_ADDRESS, DpuVm
@@ -31,6 +32,8 @@ PID, LOG = "/run/agent.pid", "/run/agent.log"
 """The guest's PID file and log of the agent started by `launch`."""
 EARLY_DONE = "The eswitches and udev rules are as configured."
 """The last line that a successful early stage prints."""
+HOST_PORT = "c1pf0hpf"
+"""The representor of the host's first PF."""
 SOON = 60.0
 """The default timeout in seconds. An emulated guest on a busy machine is slow."""
 
@@ -378,6 +381,20 @@ def pings(vm: DpuVm) -> None:
     for namespace, address in (("host", BRIDGE_ADDRESS), ("host", WIRE_ADDRESS), ("wire", HOST_ADDRESS)):
         # Retry, because Open vSwitch drops frames while it opens a port.
         vm.sh(f"for _ in $(seq 12); do ip netns exec {namespace} ping -q -c 1 -W 5 {address} && exit 0; done; exit 1")
+
+
+def install_gateway_flows(vm: DpuVm, uplink: str = "p0") -> int:
+    """Replace plain switching in br-ex with flows like ovnkube's, and return the host's port number in them."""
+    numbers = vm.sh(f"ovs-vsctl get interface {uplink} ofport -- get interface {HOST_PORT} ofport").split()
+    mac = vm.sh(f"devlink port show {HOST_PORT}").partition("hw_addr ")[2].split()[0]
+    flows = gateway_flows(uplink=int(numbers[0]), host=int(numbers[1]), mac=mac)
+    vm.sh(f"ovs-ofctl -O OpenFlow13 --bundle replace-flows br-ex - <<<{shlex.quote(flows)}")
+    return int(numbers[1])
+
+
+def host_reaches_wire(vm: DpuVm, *, seconds: int = 60) -> bool:
+    """Return whether one of the host's pings to the uplink's network gets a reply within this time."""
+    return vm.run(f"ip netns exec host ping -q -c 1 -i 0.5 -w {seconds} {WIRE_ADDRESS}", timeout=seconds + SOON).ok
 
 
 def as_new(vm: DpuVm) -> DpuVm:

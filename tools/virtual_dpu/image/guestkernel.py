@@ -24,6 +24,8 @@ NEEDED = (
     "act_mpls", "act_sample", "geneve", "vxlan", "veth", "dummy", "bridge", "tun", "bonding", "8021q", "macvlan",
     "nf_conntrack",
     "nf_tables", "overlay", "sch_fq_codel", "9p", "9pnet_virtio", "button", "udp_diag", "tcp_diag", "fuse", "autofs4",
+    "nft_ct", "nft_compat", "nft_chain_nat", "nft_nat", "nft_masq", "nft_reject_inet", "nf_conntrack_netlink", "xt_CT",
+    "xt_tcpudp", "xt_comment",
 )  # fmt: skip
 
 _ZSTD = b"\x28\xb5\x2f\xfd"
