@@ -12,9 +12,12 @@ from dpu_agent.model.steps import (
     Action,
     AddPort,
     InstallRules,
+    KeepPortNumber,
     MovePort,
     NameUplink,
+    RecordHostMac,
     RecreatePort,
+    ReleaseNetdev,
     RemovePort,
     RestartVswitchd,
     SetLink,
@@ -33,8 +36,9 @@ _RESTART_TIMEOUT = 15.0
 _RENAME_SECONDS = 0.5
 """How long udev gets for new representors before the first attempt to verify a mode change."""
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 0.5
-_BRIDGE_STEPS = (SetLink, AddPort, MovePort, RecreatePort, RemovePort, NameUplink)
-_OVS_STEPS = (SetOffload, RestartVswitchd, AddPort, MovePort, RecreatePort, RemovePort, NameUplink)
+_PORT_STEPS = (AddPort, MovePort, RecreatePort, RemovePort, NameUplink, ReleaseNetdev, KeepPortNumber, RecordHostMac)
+_BRIDGE_STEPS = (SetLink, *_PORT_STEPS)
+_OVS_STEPS = (SetOffload, RestartVswitchd, *_PORT_STEPS)
 
 
 class Observer(Protocol):
@@ -159,9 +163,9 @@ def perform(action: Action, machine: Machine) -> None:
         case SetOffload():
             machine.ovsdb.set_offload(enabled=action.enabled, under=machine.sysfs.vswitchd())
         case RestartVswitchd():
-            if action.bridge and action.port:
-                machine.ovsdb.remove_port(action.bridge, action.port)
             machine.services.restart_vswitchd()
+        case ReleaseNetdev():
+            machine.datapath.release(action.netdev)
         case SetLink():
             machine.links.set_link(action.netdev, up=action.up, mtu=action.mtu)
         case AddPort():
@@ -174,6 +178,10 @@ def perform(action: Action, machine: Machine) -> None:
             machine.ovsdb.remove_port(action.bridge, action.port)
         case NameUplink():
             machine.ovsdb.set_uplink(action.bridge, action.uplink)
+        case KeepPortNumber():
+            machine.ovsdb.keep_port_number(action.bridge, action.netdev, action.ofport)
+        case RecordHostMac():
+            machine.ovsdb.record_host_mac(action.bridge, action.mac)
         case _:
             assert_never(action)
 

@@ -8,13 +8,11 @@ import pytest
 from dpu_agent.config import UPLINK
 from dpu_agent.dpu import early
 from dpu_shared.host_config import Offload
-from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
 from tools.virtual_dpu import dpu
 from tools.virtual_dpu.qemu.vm import FUNCTIONS, KNOBS
 
 SWITCHDEV = [f"SetSwitchdev {function}" for function in FUNCTIONS]
-RESTART = "RestartVswitchd br-ex inuse"
 EARLY = "--stage early --retry-for 0"
 BUSY = "mlx5_core: Can't change mode, E-Switch is busy."
 RESET = "mlx5_core: Can't change eswitch mode during firmware reset"
@@ -335,33 +333,25 @@ def test_renamed_representor_keeps_its_name(vm):
     assert dpu.apply(vm, EARLY).rc == 0
     vm.sh("ip link set c1pf0hpf name renamed; udevadm settle")
     vm.bridge()
-    assert dpu.configured(vm).done == ["NameUplink br-ex p0", "SetLink renamed True", "AddPort br-ex renamed"]
+    assert dpu.configured(vm).done == [
+        "NameUplink br-ex p0",
+        "SetLink renamed True",
+        "AddPort br-ex renamed",
+        dpu.RECORD_MAC,
+    ]
     assert dpu.ports(vm) == ["p0", "renamed"]
 
 
-def test_rename_on_bridge_needs_vswitchd_restart(vm):
+def test_rename_on_bridge_is_repaired_without_a_restart(vm):
     """The kernel datapath keeps the port under its old name, and rejects it when ovs-vswitchd adds the new name."""
     assert dpu.apply(vm, EARLY).rc == 0
     vm.bridge()
     dpu.configured(vm)
+    before = vm.sh("pidof ovs-vswitchd; ovs-vsctl get interface c1pf0hpf ofport")
     vm.sh("ip link set c1pf0hpf name inuse; udevadm settle")
-    result = dpu.apply(vm)
-    assert result.rc == 2
-    assert (result.done, result.held) == (["RemovePort br-ex c1pf0hpf", "AddPort br-ex inuse"], [RESTART])
-    assert result.document["state"] == "Blocked"
-    assert result.document["reason"] == "DisruptionLimit"
-    assert "The kernel datapath already has inuse" in result.document["message"]
-    assert "File exists" in vm.sh("ovs-vsctl get interface inuse error")
-    again = dpu.apply(vm)
-    assert (again.rc, again.done) == (2, []), "nothing is tried in vain"
-    dpu.configure(vm, offload=Offload.DISABLED, disruption=Disruption.OVS_RESTART)
-    try:
-        assert dpu.configured(vm).done == [RESTART, "AddPort br-ex inuse"]
-    finally:
-        dpu.configure(vm, offload=Offload.DISABLED)
+    assert dpu.configured(vm).done == ["RemovePort br-ex c1pf0hpf", "AddPort br-ex inuse", "ReleaseNetdev inuse"]
     assert dpu.ports(vm) == ["inuse", "p0"]
-    assert vm.sh("ovs-vsctl get interface inuse error").strip() == "[]"
-    assert "inuse" in vm.sh("ovs-appctl dpctl/show")
+    assert vm.sh("pidof ovs-vswitchd; ovs-vsctl get interface inuse ofport") == before
 
 
 def test_hung_function_stops_neither_repairs_nor_the_console(vm):

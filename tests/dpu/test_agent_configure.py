@@ -11,7 +11,7 @@ from tools.virtual_dpu.qemu.vm import FUNCTIONS
 RULES = "InstallRules"
 SWITCHDEV = [f"SetSwitchdev {function}" for function in FUNCTIONS]
 OFFLOAD, RESTART = "SetOffload True", "RestartVswitchd"
-PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf"]
+PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf", dpu.RECORD_MAC]
 
 
 @pytest.fixture

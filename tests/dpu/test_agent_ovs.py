@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import pytest
 
 from dpu_agent.loop.daemon import LoopTiming
-from dpu_agent.model.observation import OFFLOAD_MARK, OWNER
+from dpu_agent.model.observation import HOST_MAC_KEY, HOST_OFPORT_KEY, OFFLOAD_MARK, OWNER
 from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
 from tools.virtual_dpu.dpu import (
@@ -31,6 +31,7 @@ PORT = "c1pf0hpf"
 RESTARTS = 'dpu_agent_steps_done_total{step="RestartVswitchd"}'
 LINK_EVENTS = 'dpu_agent_events_total{source="links"}'
 VSWITCHD_EVENTS = 'dpu_agent_events_total{source="vswitchd"}'
+BRIDGE_KEYS = ("bridge-uplink", HOST_OFPORT_KEY, HOST_MAC_KEY)
 MEASURED = {
     "cur_cfg", "next_cfg", "statistics", "status", "rstp_status", "rstp_statistics", "link_resets", "link_state",
     "link_speed",
@@ -81,7 +82,7 @@ def others(vm):
     hidden = {row["_uuid"][1] for row in ours} | {each for row in ours for each in named(row["interfaces"])}
     for row in tables["Bridge table"]:
         row["ports"] = sorted(set(named(row["ports"])) - hidden)
-        row["external_ids"] = [pair for pair in row["external_ids"][1] if pair[0] != "bridge-uplink"]
+        row["external_ids"] = [pair for pair in row["external_ids"][1] if pair[0] not in BRIDGE_KEYS]
     for row in tables["Open_vSwitch table"]:
         row["external_ids"] = [pair for pair in row["external_ids"][1] if pair[0] != OFFLOAD_MARK]
     return {

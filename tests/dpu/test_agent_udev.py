@@ -106,5 +106,8 @@ def test_vendor_names_are_accepted(vm):
     assert unmanaged(vm, "pf0hpf")
     vm.bridge()
     late = dpu.apply(vm)
-    assert (late.rc, late.done) == (0, ["NameUplink br-ex p0", "SetLink pf0hpf True", "AddPort br-ex pf0hpf"])
+    assert (late.rc, late.done) == (
+        0,
+        ["NameUplink br-ex p0", "SetLink pf0hpf True", "AddPort br-ex pf0hpf", dpu.RECORD_MAC],
+    )
     assert dpu.ports(vm) == ["p0", "pf0hpf"]

@@ -131,7 +131,12 @@ def test_infiniband_port_is_skipped(vm):
     dpu.configure(vm, offload=Offload.DISABLED)
     assert vm.run("dpu-agent apply --stage early").rc == 0
     vm.bridge()
-    assert dpu.configured(vm).done == ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf"]
+    assert dpu.configured(vm).done == [
+        "NameUplink br-ex p0",
+        "SetLink c1pf0hpf True",
+        "AddPort br-ex c1pf0hpf",
+        dpu.RECORD_MAC,
+    ]
     assert dpu.modes(vm) == ["switchdev", "legacy"]
 
 

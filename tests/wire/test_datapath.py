@@ -144,3 +144,20 @@ def test_successful_ping_is_trusted_for_a_while(tmp_path):
         now[0] += datapath.PING_INTERVAL
         part.ping()
         assert len(requests) == 2
+
+
+@pytest.mark.parametrize(("netdev", "deleted"), [("renamed", [["system@ovs-system", "13"]]), ("rename", [])])
+def test_netdev_is_released_by_its_number(tmp_path, netdev, deleted):
+    shown = "system@ovs-system:\n  flows: 0\n  port 0: ovs-system (internal)\n  port 3: renamed2\n  port 13: renamed\n"
+    with vswitchd(tmp_path, result(shown)) as requests:
+        VswitchdDatapath(tmp_path).release(netdev)
+    assert [each["params"] for each in requests if each["method"] == "dpctl/del-if"] == deleted
+
+
+@pytest.mark.parametrize(
+    ("response", "text"),
+    [(b'{"id":0,"error":"no datapath\\n"}', "rejected dpctl/show: no datapath."), (b'{"id"', "did not respond")],
+)
+def test_failed_release_is_reported(tmp_path, response, text):
+    with vswitchd(tmp_path, response), pytest.raises(MachineError, match=text):
+        VswitchdDatapath(tmp_path).release("renamed")

@@ -6,10 +6,12 @@ import pytest
 
 from dpu_agent.dpu.ovsdb.database import OvsDatabase
 from dpu_agent.machine import MachineError
-from dpu_agent.model.observation import OFFLOAD_MARK, OWNER, Interface, Ovs, OvsPort
+from dpu_agent.model.observation import HOST_OFPORT, HOST_OFPORT_KEY, OFFLOAD_MARK, OWNER, Interface, Ovs, OvsPort
 from tests.wire.ovs_relay import relay
 from tools.programs.ovs_server import TIMEOUT, OvsServer, ovs_server
 from tools.programs.waiting import eventually
+
+ADDED = OvsPort("pf0hpf", (Interface("pf0hpf", ofport_request=HOST_OFPORT),), owner=OWNER, transient=True)
 
 
 @pytest.fixture
@@ -56,6 +58,7 @@ def switched(switch):
     made.close()
     for bridge in ("br-ex", "br-int"):
         switch.vsctl("--if-exists", "del-port", bridge, "pf0hpf", wait=True)
+    switch.vsctl("remove", "Bridge", "br-ex", "external_ids", HOST_OFPORT_KEY)
 
 
 def ports(world, bridge="br-ex"):
@@ -112,7 +115,7 @@ def test_uninitialized_database_is_empty_and_untouched(tmp_path):
 
 def test_added_port_is_marked_ours_and_transient(server, database):
     database.add_port("br-ex", "pf0hpf")
-    assert ports(database.read())["pf0hpf"] == OvsPort("pf0hpf", (Interface("pf0hpf"),), owner=OWNER, transient=True)
+    assert ports(database.read())["pf0hpf"] == ADDED
     assert server.ports("br-ex") == ["p0", "pf0hpf"]
 
 
@@ -243,7 +246,7 @@ def test_only_our_failed_port_is_recreated_atomically(server, database):
     database.recreate_port("br-ex", "pf0hpf")
     assert server.commits() == before + 1
     assert server.column("Port", "pf0hpf", "_uuid") != old
-    assert ports(database.read())["pf0hpf"] == OvsPort("pf0hpf", (Interface("pf0hpf"),), owner=OWNER, transient=True)
+    assert ports(database.read())["pf0hpf"] == ADDED
     with pytest.raises(MachineError, match="The port p0 on br-ex was not added by the agent"):
         database.recreate_port("br-ex", "p0")
     database.recreate_port("br-ex", "pf1hpf")
@@ -385,3 +388,56 @@ def test_set_uplink_keeps_other_external_ids(server, database):
     database.set_uplink("br-ex", "p0")
     assert {bridge.name: bridge.uplink for bridge in database.read().bridges}["br-ex"] == "p0"
     assert server.vsctl("br-get-external-id", "br-ex", "ovn-thing").strip() == "1"
+
+
+def number(switch):
+    switch.vsctl("wait-until", "Interface", "pf0hpf", "ofport>0", wait=True)
+    return int(switch.vsctl("get", "Interface", "pf0hpf", "ofport"))
+
+
+def numbers_after_repairs(switch, database):
+    switch.vsctl("del-port", "br-ex", "pf0hpf", wait=True)
+    database.add_port("br-ex", "pf0hpf")
+    added = number(switch)
+    switch.vsctl("set", "Interface", "pf0hpf", "type=unheard-of", wait=True)
+    database.recreate_port("br-ex", "pf0hpf")
+    return added, number(switch)
+
+
+def test_port_keeps_its_number_through_repairs(switch, switched):
+    switched.add_port("br-ex", "pf0hpf")
+    assert (number(switch), *numbers_after_repairs(switch, switched)) == (HOST_OFPORT,) * 3
+
+
+@pytest.mark.parametrize("owner", [OWNER, "another"])
+def test_live_number_is_kept(switch, switched, owner):
+    switch.vsctl("add-port", "br-ex", "pf0hpf", f"external_ids:owner={owner}")
+    live = number(switch)
+    switched.keep_port_number("br-ex", "pf0hpf", live)
+    (interface,) = ports(switched.read())["pf0hpf"].interfaces
+    assert (number(switch), interface.ofport_request) == (live, live if owner == OWNER else None)
+    assert numbers_after_repairs(switch, switched) == (live, live)
+
+
+def test_outdated_number_is_not_requested(server, database):
+    server.vsctl(
+        "add-port", "br-ex", "pf0hpf", f"external_ids:owner={OWNER}", "--", "set", "Interface", "pf0hpf", "ofport=4"
+    )
+    before = database.read()
+    with pytest.raises(MachineError, match="no longer has the OpenFlow number 3"):
+        database.keep_port_number("br-ex", "pf0hpf", 3)
+    assert database.read() == before
+
+
+@pytest.mark.parametrize("text", ["0", "-1", "65280", "two", "9" * 5000], ids=lambda text: text[:8])
+def test_invalid_recorded_number_is_ignored(server, database, text):
+    server.vsctl("set", "Bridge", "br-ex", f"external_ids:{HOST_OFPORT_KEY}={text}")
+    database.add_port("br-ex", "pf0hpf")
+    assert ports(database.read())["pf0hpf"] == ADDED
+
+
+def test_host_mac_is_recorded_beside_other_keys(database):
+    database.set_uplink("br-ex", "p0")
+    database.record_host_mac("br-ex", "0c:42:a1:5b:20:00")
+    bridge = database.read().bridges[0]
+    assert (bridge.uplink, bridge.host_mac) == ("p0", "0c:42:a1:5b:20:00")

@@ -350,7 +350,7 @@ def test_unused_columns_do_not_wake_watchers(server, connect):
     server.vsctl("set", "Interface", "br-ex", "statistics:rx_bytes=1")  # also increments next_cfg, which is watched
     database.read()  # responses are ordered, so any event has arrived by now
     quiet = events.count
-    for column, value in (("ofport_request", 7), ("ofport", 7)):
+    for column, value in (("mtu_request", 7), ("ofport", 7)):
         transact = ["Open_vSwitch", {"op": "update", "table": "Interface", "where": [], "row": {column: value}}]
         server.run("ovsdb-client", "transact", server.remote, json.dumps(transact))
         database.read()

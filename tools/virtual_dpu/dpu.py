@@ -34,6 +34,8 @@ EARLY_DONE = "The eswitches and udev rules are as configured."
 """The last line that a successful early stage prints."""
 HOST_PORT = "c1pf0hpf"
 """The representor of the host's first PF."""
+RECORD_MAC = "RecordHostMac br-ex 0c:42:a1:5b:20:00"
+"""The last step of a first configuration, as `short` formats it."""
 SOON = 60.0
 """The default timeout in seconds. An emulated guest on a busy machine is slow."""
 

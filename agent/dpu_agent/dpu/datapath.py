@@ -1,4 +1,4 @@
-"""Checks that ovs-vswitchd responds and counts its datapath flows, using the same socket as `ovs-appctl`."""
+"""Requests to ovs-vswitchd about its datapath, through the same socket as `ovs-appctl`."""
 
 import json
 import re
@@ -21,6 +21,7 @@ PING_SECONDS = 10.0
 PING_INTERVAL = 5.0
 """Seconds for which a response is trusted, so that a burst of observations does not wait for each reconfiguration."""
 _COMMAND = ("dpctl/dump-flows", ("--more", "--names"))
+_DATAPATH = "system@ovs-system"
 _TUNNEL = re.compile(r"(?:genev|vxlan|gre)_sys(?:_\d+)?")
 _FROM = re.compile(r"in_port\(([^)]*)\)")
 _WORD = re.compile(r"[^,()]+")
@@ -64,6 +65,32 @@ class VswitchdDatapath:
             link.connect(self._socket_path())
             link.sendall(json.dumps({"id": 0, "method": "version", "params": []}).encode())
             link.recv(1 << 16)
+
+    def release(self, netdev: str) -> None:
+        """Remove a port from the kernel datapath by its number, since the kernel looks it up by its earlier name."""
+        ports = self._call("dpctl/show", _DATAPATH)
+        if found := re.search(rf"^\s*port (\d+): {re.escape(netdev)}$", ports, re.MULTILINE):
+            self._call("dpctl/del-if", _DATAPATH, found[1])
+
+    def _call(self, command: str, *arguments: str) -> str:
+        """Run a command whose response is short, and return its output."""
+        hint = "See `ovs-appctl dpctl/show` and `journalctl -u ovs-vswitchd` on the DPU."
+        text = b""
+        try:
+            with socket.socket(socket.AF_UNIX) as link:
+                link.settimeout(PING_SECONDS)
+                link.connect(self._socket_path())
+                link.sendall(json.dumps({"id": 0, "method": command, "params": arguments}).encode())
+                while (response := _parsed(text)) is None:
+                    part = link.recv(1 << 16)
+                    if not part or len(text) > _LINE_LIMIT:
+                        raise MachineError(f"ovs-vswitchd did not respond to {command}.", hint)
+                    text += part
+        except OSError as error:
+            raise MachineError(f"Cannot send {command} to ovs-vswitchd: {error.strerror or error}.", hint) from error
+        if not isinstance(result := response.get("result"), str):
+            raise MachineError(f"ovs-vswitchd rejected {command}: {str(response.get('error')).strip()}.", hint)
+        return result
 
     def _socket_path(self) -> str:
         pid = (self._folder / "ovs-vswitchd.pid").read_text().strip()

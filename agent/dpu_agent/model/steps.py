@@ -57,18 +57,26 @@ class SetOffload:
 
 @dataclass(frozen=True, slots=True)
 class RestartVswitchd:
-    """Restart ovs-vswitchd, which applies hw-offload (vswitch.xml) and cleans the kernel datapath only at startup.
+    """Restart ovs-vswitchd, which applies hw-offload only at startup (vswitch.xml)."""
 
-    It removes the datapath ports that are not in the database. If `port` is set, that port of the agent's is therefore
-    deleted from `bridge` first.
-    """
-
-    bridge: str | None = None
-    port: str | None = None
+    # Always None. The JSON output has had these arguments since the first release.
+    bridge: None = None
+    port: None = None
 
     @property
     def what(self) -> str:
-        return "restart ovs-vswitchd" + (f" without {self.port} on {self.bridge}" if self.port else "")
+        return "restart ovs-vswitchd"
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseNetdev:
+    """Remove a renamed netdev from the kernel datapath, so that ovs-vswitchd can add it under its new name."""
+
+    netdev: str
+
+    @property
+    def what(self) -> str:
+        return f"release {self.netdev} from the kernel datapath"
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +154,31 @@ class NameUplink:
         return f"set {self.uplink} as the uplink of {self.bridge}"
 
 
+@dataclass(frozen=True, slots=True)
+class KeepPortNumber:
+    """Make the present OpenFlow number of the host's port the one that it gets whenever it returns to the bridge."""
+
+    bridge: str
+    netdev: str
+    ofport: int
+
+    @property
+    def what(self) -> str:
+        return f"keep the OpenFlow number {self.ofport} for {self.netdev} on {self.bridge}"
+
+
+@dataclass(frozen=True, slots=True)
+class RecordHostMac:
+    """Write the host PF's MAC address into the bridge's `external_ids`, where the pod of ovnkube watches it."""
+
+    bridge: str
+    mac: str
+
+    @property
+    def what(self) -> str:
+        return f"record the host's MAC address {self.mac} on {self.bridge}"
+
+
 Action = (
     SetSwitchdev
     | InstallRules
@@ -158,6 +191,9 @@ Action = (
     | RecreatePort
     | RemovePort
     | NameUplink
+    | ReleaseNetdev
+    | KeepPortNumber
+    | RecordHostMac
 )
 
 

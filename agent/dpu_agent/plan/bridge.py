@@ -52,8 +52,7 @@ class PortLocation(NamedTuple):
     def held_by_kernel(self) -> bool:
         """Whether the netdev is already in the kernel datapath (EEXIST), which happens if it was renamed there.
 
-        ovs-vswitchd has lost track of that port, so it can neither remove it nor add it again. Only at startup does it
-        remove the ports that are not in the database and adopt the rest.
+        ovs-vswitchd has lost track of that port, so it can neither remove it nor add it again.
         """
         return self.interface.error.endswith(_IN_DATAPATH)
 
@@ -135,6 +134,13 @@ def stale_ports(observation: Observation, wanted: str) -> tuple[PortLocation, ..
         if place.ours and plain and wanted not in names and not names & set(cards):
             found.setdefault((place.bridge, place.port.name), place)
     return tuple(found.values())
+
+
+def held_representors(observation: Observation) -> tuple[str, ...]:
+    """Return the representors that Open vSwitch cannot open because they were renamed, whichever program added them."""
+    places = _locations(observation.ovs) if observation.ovs else ()
+    held = {place.interface.name for place in places if place.held_by_kernel}
+    return tuple(one.netdev.name for one in representors(observation) if one.netdev.name in held) if held else ()
 
 
 def _locate(ovs: Ovs, name: str) -> PortLocation | None:

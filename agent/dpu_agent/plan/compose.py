@@ -7,24 +7,19 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from dpu_agent.model.decision import Blocks, DpuPlan, DpuProblem, Stage
-from dpu_agent.model.observation import EarlyStage, EswitchMode, Netdev, Observation, Ovs, PciFunction, Rules
+from dpu_agent.model.observation import EarlyStage, EswitchMode, Observation, Ovs, PciFunction, Rules
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import (
     Action,
-    AddPort,
     InstallRules,
-    MovePort,
-    NameUplink,
-    RecreatePort,
-    RemovePort,
     RestartVswitchd,
-    SetLink,
     SetOffload,
     SetSwitchdev,
     Step,
     TriggerUdev,
 )
-from dpu_agent.plan.bridge import BridgeState, PortLocation, bridge_state, stale_ports
+from dpu_agent.plan.bridge import bridge_state
+from dpu_agent.plan.bridge_steps import bridge_steps
 from dpu_agent.plan.dependencies import with_dependencies
 from dpu_agent.plan.host_network import is_host_connected
 from dpu_agent.plan.known_uplink import known_host_pf_macs
@@ -70,13 +65,10 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
     # Install the rules first, so that the representors created by switchdev mode are named as they appear.
     needed = [*_rules(observation), *_eswitches(observation, config, stage), *_names(observation, stage)]
     if stage is Stage.LATE and observation.ovs is not None:
-        seen = bridge_state(observation, config.bridge)
         needed += _offload(observation.ovs, config)
-        needed += _restart(
-            observation.ovs, seen.place, changed=any(isinstance(step.action, SetOffload) for step in needed)
-        )
+        needed += _restart(observation.ovs, changed=any(isinstance(step.action, SetOffload) for step in needed))
         if Blocks.BRIDGE not in blocked:
-            needed += _bridge(observation, seen, config.bridge)
+            needed += bridge_steps(observation, config)
     once = with_dependencies(_deduplicate(needed), observation, config.bridge)
     steps, held = _split_held(once, config, drained=observation.host_drained)
     if stage is Stage.EARLY:
@@ -311,74 +303,7 @@ def _offload(ovs: Ovs, config: HostConfig) -> Iterator[Step]:
         yield Step(SetOffload(enabled=wanted), f"hw-offload {now}, but hardwareOffload is {config.hardware_offload}.")
 
 
-def _restart(ovs: Ovs, place: PortLocation | None, *, changed: bool) -> Iterator[Step]:
-    """Plan a single restart of ovs-vswitchd for a changed hw-offload (vswitch.xml) or a port renamed while in use."""
-    if not ovs.vswitchd:
-        return
-    kept = place if place and place.ours and place.held_by_kernel else None
-    if changed or ovs.offload_set_under == ovs.vswitchd:
+def _restart(ovs: Ovs, *, changed: bool) -> Iterator[Step]:
+    if ovs.vswitchd and (changed or ovs.offload_set_under == ovs.vswitchd):
         why = "It started before hw-offload was changed, and reads that setting only at startup (vswitch.xml)."
-    elif kept:
-        why = (
-            f"The kernel datapath already has {kept.interface.name} under its old name, and only a restart of "
-            "ovs-vswitchd removes it."
-        )
-    else:
-        return
-    # A reboot would also clear the stale port, but a manual restart is less disruptive, so do not recommend one.
-    yield Step(
-        RestartVswitchd(kept.bridge, kept.port.name) if kept else RestartVswitchd(),
-        why,
-        Disruption.OVS_RESTART,
-        at_boot=kept is None,
-    )
-
-
-def _bridge(observation: Observation, seen: BridgeState, bridge: str) -> Iterator[Step]:
-    """Plan the host PF representor's port. The preconditions ensure one uplink and one representor."""
-    if seen.uplink is None or seen.representor is None:
-        return
-    wanted = seen.representor.netdev
-    for stale in stale_ports(observation, wanted.name):
-        yield Step(
-            RemovePort(stale.bridge, stale.port.name),
-            f"The agent added it, but the host PF's representor is now {wanted.name}.",
-        )
-    if seen.bridge and seen.bridge.uplink not in (None, seen.uplink.name):
-        why = f"is {seen.bridge.uplink}" if seen.bridge.uplink else "is not set"
-        yield Step(
-            NameUplink(bridge, seen.uplink.name),
-            f"Its external_ids:bridge-uplink {why}, so ovnkube would have to guess the uplink.",
-        )
-    yield from _link(wanted, seen.uplink.netdev)
-    if seen.place is None:
-        yield Step(
-            AddPort(bridge, wanted.name), f"It is the host PF's representor, and {seen.uplink.name} is on {bridge}."
-        )
-    elif seen.place.bridge != bridge:
-        yield _move(seen.place, bridge, wanted.name)
-    elif seen.place.broken and seen.place.ours and not seen.place.held_by_kernel:
-        why = seen.place.interface.error or f"it has ofport {seen.place.interface.ofport}"
-        yield Step(RecreatePort(bridge, wanted.name), f"Open vSwitch could not open it: {why.rstrip('.')}.")
-
-
-def _link(wanted: Netdev, uplink: Netdev | None) -> Iterator[Step]:
-    """Bring the representor up with at least the uplink's MTU. A larger MTU is assumed to be intentional."""
-    short = uplink is not None and wanted.mtu < uplink.mtu
-    if short or not wanted.up:
-        reasons = ["it is down"] if not wanted.up else []
-        if short and uplink is not None:
-            reasons.append(f"its MTU {wanted.mtu} is below the {uplink.mtu} of {uplink.name}")
-        why = " and ".join(reasons)
-        mtu = uplink.mtu if short and uplink is not None else None
-        yield Step(SetLink(wanted.name, up=True, mtu=mtu), f"{why[:1].upper()}{why[1:]}.")
-
-
-def _move(place: PortLocation, bridge: str, name: str) -> Step:
-    if place.ours:
-        return Step(MovePort(place.bridge, bridge, name), f"The agent added it to {place.bridge} earlier.")
-    return Step(
-        MovePort(place.bridge, bridge, name),
-        f"It was added to {place.bridge} outside the agent, and moving it may interrupt traffic.",
-        Disruption.LINK_FLAP,
-    )
+        yield Step(RestartVswitchd(), why, Disruption.OVS_RESTART, at_boot=True)

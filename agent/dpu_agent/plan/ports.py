@@ -142,8 +142,13 @@ def host_pfs(observation: Observation, function: PciFunction) -> tuple[Port, ...
 
 def host_pf_macs(observation: Observation) -> tuple[str, ...]:
     """Return the sorted MAC addresses of the host's PFs, which identify the tenant node that holds this DPU."""
-    macs = {port.hw_addr.lower() for function in functions(observation) for port in host_pfs(observation, function)}
-    return tuple(sorted(macs - {"", _NO_MAC}))
+    macs = {function_mac(port) for function in functions(observation) for port in host_pfs(observation, function)}
+    return tuple(sorted(macs - {""}))
+
+
+def function_mac(port: Port) -> str:
+    """Return the MAC address of the function behind a port, or an empty string if it is unknown or unset."""
+    return "" if port.hw_addr == _NO_MAC else port.hw_addr.lower()
 
 
 def representors(observation: Observation) -> tuple[Representor, ...]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 from hypothesis import strategies as st
 
 from dpu_agent.model.observation import (
+    HOST_OFPORT,
     OWNER,
     Bridge,
     Configuration,
@@ -142,6 +143,11 @@ def _held_by_kernel(port):
     return w.our_port(port.name, -1, w.in_datapath(port.name)) if port.owner == OWNER else port
 
 
+def added_by_earlier_release(world):
+    """The bridge has no record of the host's port, which has an automatic number."""
+    return w.with_bridge(world, "br-ex", host_ofport=HOST_OFPORT, host_mac="")
+
+
 def old_port(world):
     if "pf0hpf" in _on_bridges(world):
         return world
@@ -186,6 +192,7 @@ MISHAPS = (
     foreign_port,
     port_broken,
     renamed_in_the_datapath,
+    added_by_earlier_release,
     old_port,
     offload_unset,
     offload_set_live,

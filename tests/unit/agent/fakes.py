@@ -12,9 +12,12 @@ from dpu_agent.model.steps import (
     Action,
     AddPort,
     InstallRules,
+    KeepPortNumber,
     MovePort,
     NameUplink,
+    RecordHostMac,
     RecreatePort,
+    ReleaseNetdev,
     RemovePort,
     RestartVswitchd,
     SetLink,
@@ -144,6 +147,15 @@ class _Face:
 
     def set_uplink(self, bridge, uplink):
         self._part.act(NameUplink(bridge, uplink))
+
+    def keep_port_number(self, bridge, netdev, ofport):
+        self._part.act(KeepPortNumber(bridge, netdev, ofport))
+
+    def record_host_mac(self, bridge, mac):
+        self._part.act(RecordHostMac(bridge, mac))
+
+    def release(self, netdev):
+        self._part.act(ReleaseNetdev(netdev))
 
     def install_rules(self):
         self._part.act(InstallRules())

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import assert_never
 
 from dpu_agent.model.observation import (
+    HOST_OFPORT,
     OWNER,
     EswitchMode,
     Flavour,
@@ -15,9 +16,12 @@ from dpu_agent.model.observation import (
 from dpu_agent.model.steps import (
     AddPort,
     InstallRules,
+    KeepPortNumber,
     MovePort,
     NameUplink,
+    RecordHostMac,
     RecreatePort,
+    ReleaseNetdev,
     RemovePort,
     RestartVswitchd,
     SetLink,
@@ -63,11 +67,9 @@ def _after(world, step):
         case SetOffload(enabled):
             ovs = _ovs(world)
             return worlds.with_ovs(world, hw_offload="true" if enabled else "false", offload_set_under=ovs.vswitchd)
-        case RestartVswitchd(source, kept):
+        case RestartVswitchd():
             before = _ovs(world).vswitchd
             _need(bool(before), "nothing to restart")
-            if source and kept:
-                world = worlds.without_port(world, source, kept)
             return _reopened(worlds.with_ovs(world, vswitchd=before + "+1"))
         case SetLink(name, up, mtu):
             one = _netdev(world, name)
@@ -87,6 +89,17 @@ def _after(world, step):
         case NameUplink(bridge, uplink):
             _need(uplink in {one.name for one in worlds.ports_of(world, bridge)}, f"{uplink} is not there")
             return worlds.with_bridge(world, bridge, uplink=uplink)
+        case ReleaseNetdev(name):
+            _need(_held_by_kernel(world, name), f"{name} would be removed from the datapath under traffic")
+            return worlds.with_interface(world, name, ofport=None, error="")
+        case KeepPortNumber(bridge, name, ofport):
+            (port,) = [port for port in worlds.ports_of(world, bridge) if name in {i.name for i in port.interfaces}]
+            _need(port.interfaces[0].ofport == ofport, f"{name} would be renumbered under traffic")
+            if port.owner == OWNER and port.interfaces[0].ofport_request is None:
+                world = worlds.with_interface(world, name, ofport_request=ofport)
+            return worlds.with_bridge(world, bridge, host_ofport=ofport)
+        case RecordHostMac(bridge, mac):
+            return worlds.with_bridge(world, bridge, host_mac=mac)
         case _:
             assert_never(step.action)
 
@@ -130,7 +143,7 @@ def _opened(port, there):
         if one.ofport is not None or one.error or one.type not in ("", "system"):
             return one
         if one.name in there:
-            return replace(one, ofport=11)
+            return replace(one, ofport=one.ofport_request or 11)
         return replace(one, ofport=-1, error=f"could not open network device {one.name} (No such device)")
 
     return replace(port, interfaces=tuple(opened(one) for one in port.interfaces))
@@ -175,7 +188,8 @@ def _port_of(world, name):
 
 
 def _added(world, bridge, name):
-    port = OvsPort(name, (Interface(name),), owner=OWNER, transient=True)
+    (number,) = [one.host_ofport or HOST_OFPORT for one in _ovs(world).bridges if one.name == bridge]
+    port = OvsPort(name, (Interface(name, ofport_request=number),), owner=OWNER, transient=True)
     _need(name not in {one.name for one in worlds.ports_of(world, bridge)}, f"a port {name} is on {bridge}")
     return worlds.with_port(world, bridge, port)
 

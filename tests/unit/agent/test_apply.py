@@ -8,7 +8,7 @@ from dpu_agent.apply import execute, perform
 from dpu_agent.model.decision import DpuProblem, Outcome
 from dpu_agent.model.observation import EswitchMode, Ovs, Unseen
 from dpu_agent.model.reasons import Reason
-from dpu_agent.model.steps import AddPort, RemovePort, RestartVswitchd, SetLink, SetOffload, SetSwitchdev
+from dpu_agent.model.steps import AddPort, SetLink, SetOffload, SetSwitchdev
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode
@@ -294,17 +294,6 @@ def test_mode_change_is_verified_only_after_udev():
     assert outcome.failure is None
     assert "TriggerUdev" not in {step.name for step in outcome.done}
     assert next(observations) > 5
-
-
-def test_port_is_removed_before_vswitchd_restart():
-    port = w.our_port(ofport=-1, error=w.in_datapath())
-    part = Part(unlimited(w.with_port(w.healthy(), "br-ex", port)))
-    outcome, _ = run(part)
-    assert outcome.failure is None
-    assert part.calls == [RemovePort("br-ex", "c1pf0hpf"), RestartVswitchd()]
-    run(part)
-    assert part.calls[-1] == AddPort("br-ex", "c1pf0hpf")
-    assert verdict(plan(part.world)).ready
 
 
 def test_each_action_calls_the_right_interface():

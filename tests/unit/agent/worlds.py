@@ -322,6 +322,15 @@ def with_port(world, bridge, port):
     return with_bridge(world, bridge, ports=(*kept, port))
 
 
+def with_interface(world, name, /, **changes):
+    for bridge in world.ovs.bridges:
+        for port in bridge.ports:
+            if name in {one.name for one in port.interfaces}:
+                interfaces = tuple(replace(one, **changes) if one.name == name else one for one in port.interfaces)
+                return with_port(world, bridge.name, replace(port, interfaces=interfaces))
+    raise AssertionError(f"{name} is on no bridge")
+
+
 def without_port(world, bridge, name):
     return with_bridge(world, bridge, ports=tuple(one for one in ports_of(world, bridge) if one.name != name))
 

@@ -25,9 +25,9 @@ NEEDED: Mapping[str, frozenset[str]] = {
     "Open_vSwitch": frozenset({"bridges", "other_config", "external_ids"}),
     "Bridge": frozenset({"name", "ports"}),
     "Port": frozenset({"name", "interfaces", "external_ids", "other_config"}),
-    "Interface": frozenset({"name", "type", "ofport"}),
+    "Interface": frozenset({"name", "type", "ofport", "ofport_request"}),
 }
-"""Required columns. Open vSwitch has had them since 1.4."""
+"""Required columns. Open vSwitch has had them since 1.10."""
 WANTED: Mapping[str, frozenset[str]] = {
     "Open_vSwitch": frozenset({"next_cfg", "cur_cfg", "ovs_version"}),
     "Bridge": frozenset({"datapath_type", "external_ids"}),

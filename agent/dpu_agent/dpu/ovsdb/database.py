@@ -92,6 +92,19 @@ class OvsDatabase:
             functools.partial(rows.set_uplink, bridge=bridge, uplink=uplink),
         )
 
+    def keep_port_number(self, bridge: str, netdev: str, ofport: int) -> None:
+        """See `machine.Ovsdb`. Raise MachineError if the port has another number by now."""
+        self._change(
+            f"keep the OpenFlow number of {netdev}",
+            functools.partial(rows.keep_port_number, bridge=bridge, netdev=netdev, ofport=ofport),
+        )
+
+    def record_host_mac(self, bridge: str, mac: str) -> None:
+        self._change(
+            f"record the host's MAC address on {bridge}",
+            functools.partial(rows.record_host_mac, bridge=bridge, mac=mac),
+        )
+
     def watch(self, wake: Wake) -> Watch:
         """Call `wake` when the result of `read` changes, and when the server is lost or recovers."""
         watcher = self._watchers.add(wake, self._alive)

@@ -5,14 +5,27 @@ of replacing them, so ports added by other programs are never lost. It also veri
 the server rejects the whole transaction if one of them has changed.
 """
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
 from dpu_agent.machine import MachineError
-from dpu_agent.model.observation import OFFLOAD_MARK, OWNER, Bridge, Interface, Ovs, OvsPort
+from dpu_agent.model.observation import (
+    HOST_MAC_KEY,
+    HOST_OFPORT,
+    HOST_OFPORT_KEY,
+    OFFLOAD_MARK,
+    OWNER,
+    Bridge,
+    Interface,
+    Ovs,
+    OvsPort,
+)
 
 _OFFLOAD = "hw-offload"
 _UPLINK = "bridge-uplink"
+_HIGHEST_OFPORT = 65279
+"""The limit of `ofport_request` in vswitch.ovsschema."""
 _AGAIN = "The bridge changed after the plan was made. Try again."
 
 
@@ -106,10 +119,37 @@ def remove_port(idl: Any, transaction: Any, *, bridge: str, port: str) -> None:
 
 def set_uplink(idl: Any, _transaction: Any, *, bridge: str, uplink: str) -> None:
     """Set `external_ids:bridge-uplink`, leaving the bridge's other keys unchanged."""
+    _set_external_id(_find_bridge(idl, bridge), _UPLINK, uplink)
+
+
+def record_host_mac(idl: Any, _transaction: Any, *, bridge: str, mac: str) -> None:
+    """Set the bridge's `HOST_MAC_KEY`."""
+    _set_external_id(_find_bridge(idl, bridge), HOST_MAC_KEY, mac)
+
+
+def keep_port_number(idl: Any, _transaction: Any, *, bridge: str, netdev: str, ofport: int) -> None:
+    """Record a port's number on the bridge. If the port is the agent's and requests no number, request this one too."""
     target = _find_bridge(idl, bridge)
-    if target.external_ids.get(_UPLINK) != uplink:
-        target.verify("external_ids")
-        target.setkey("external_ids", _UPLINK, uplink)
+    found = [(port, each) for port in target.ports for each in port.interfaces if each.name == netdev]
+    if not found or found[0][1].ofport != [ofport]:
+        raise MachineError(f"{netdev} no longer has the OpenFlow number {ofport} on {bridge}.", _AGAIN)
+    port, interface = found[0]
+    _set_external_id(target, HOST_OFPORT_KEY, str(ofport))
+    if port.external_ids.get("owner") == OWNER and not interface.ofport_request:
+        interface.verify("ofport")  # a request for any other number would renumber the port under traffic
+        interface.ofport_request = [ofport]
+
+
+def _set_external_id(row: Any, key: str, value: str) -> None:
+    if row.external_ids.get(key) != value:
+        row.verify("external_ids")
+        row.setkey("external_ids", key, value)
+
+
+def _host_ofport(bridge: Any) -> int:
+    text = _value(bridge, "external_ids", {}).get(HOST_OFPORT_KEY, "")
+    valid = re.fullmatch("[1-9][0-9]{0,4}", text) and int(text) <= _HIGHEST_OFPORT
+    return int(text) if valid else HOST_OFPORT
 
 
 def _bridge(row: Any) -> Bridge:
@@ -118,6 +158,8 @@ def _bridge(row: Any) -> Bridge:
         datapath_type=_value(row, "datapath_type", ""),
         ports=tuple(_port(port) for port in _named(row.ports)),
         uplink=_value(row, "external_ids", {}).get(_UPLINK, ""),
+        host_ofport=_host_ofport(row),
+        host_mac=_value(row, "external_ids", {}).get(HOST_MAC_KEY, ""),
     )
 
 
@@ -132,7 +174,13 @@ def _port(row: Any) -> OvsPort:
 
 
 def _interface(row: Any) -> Interface:
-    return Interface(row.name, row.type, _first(row.ofport, None), _first(_value(row, "error", []), ""))
+    return Interface(
+        name=row.name,
+        type=row.type,
+        ofport=_first(row.ofport, None),
+        error=_first(_value(row, "error", []), ""),
+        ofport_request=_first(row.ofport_request, None),
+    )
 
 
 def _failed(row: Any) -> bool:
@@ -217,6 +265,7 @@ def _delete(transaction: Any, bridge: Any, port: Any) -> None:
 def _insert(idl: Any, transaction: Any, bridge: Any, netdev: str) -> None:
     interface = transaction.insert(idl.tables["Interface"])
     interface.name = netdev
+    interface.ofport_request = [_host_ofport(bridge)]
     port = transaction.insert(idl.tables["Port"])
     port.name = netdev
     port.interfaces = [interface]

@@ -20,6 +20,7 @@ from dpu_agent.model.steps import (
     InstallRules,
     MovePort,
     RecreatePort,
+    ReleaseNetdev,
     RemovePort,
     RestartVswitchd,
     SetLink,
@@ -30,8 +31,8 @@ from dpu_agent.model.steps import (
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode, Offload
-from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
+from tests.unit.agent.model import after
 from tests.unit.agent.worlds import (
     BLUEFIELD,
     F0,
@@ -56,7 +57,6 @@ from tests.unit.agent.worlds import (
     patch,
     portless,
     ports_of,
-    reasons,
     renamed,
     unseen,
     untold,
@@ -412,31 +412,18 @@ def test_broken_own_port_is_recreated(ofport, error):
     assert (error or f"ofport {ofport}") in step_of(found, RecreatePort).why
 
 
-def test_port_renamed_in_datapath_needs_restart_instead_of_add():
-    world = with_port(healthy(), "br-ex", our_port(ofport=-1, error=in_datapath()))
+@pytest.mark.parametrize("port", [our_port, foreign_port])
+def test_representor_renamed_in_datapath_is_released(port):
+    world = with_port(healthy(), "br-ex", port(ofport=-1, error=in_datapath()))
     found = plan(world)
-    step = step_of(found, RestartVswitchd)
-    assert (actions(found), held(found)) == ([], [RestartVswitchd("br-ex", "c1pf0hpf")])
-    assert (step.disruption, step.at_boot) == (Disruption.OVS_RESTART, False)
-    assert "already has c1pf0hpf under its old name" in step.why
-    result = verdict(found)
-    assert (result.state, result.reason) == (State.BLOCKED, "DisruptionLimit")
-    assert "restart ovs-vswitchd without c1pf0hpf on br-ex" in result.message
-    assert "maxDisruption to OVSRestart" in result.message
-    allowed = plan(configured(world, max_disruption=Disruption.OVS_RESTART))
-    assert (actions(allowed), allowed.held) == ([RestartVswitchd("br-ex", "c1pf0hpf")], ())
+    assert (actions(found), found.held) == ([ReleaseNetdev("c1pf0hpf")], ())
+    assert verdict(plan(after(world, found.steps[0]))).as_configured
 
 
-def test_one_restart_covers_hw_offload_and_datapath():
-    world = with_port(healthy(), "br-ex", our_port(ofport=-1, error=in_datapath()))
-    found = plan(with_ovs(world, offload_set_under=VSWITCHD))
-    assert held(found) == [RestartVswitchd("br-ex", "c1pf0hpf")]
-    assert "vswitch.xml" in step_of(found, RestartVswitchd).why
-
-
-def test_foreign_port_causes_no_vswitchd_restart():
-    found = plan(with_port(healthy(), "br-ex", foreign_port(ofport=-1, error=in_datapath())))
-    assert (found.steps, found.held, reasons(found)) == ((), (), ["ForeignPortBroken"])
+def test_only_representors_are_released():
+    world = with_port(healthy(), "br-int", foreign_port("c1pf0vf0", -1, in_datapath("c1pf0vf0")))
+    world = with_port(world, "br-int", foreign_port("oob_net0", -1, in_datapath("oob_net0")))
+    assert actions(plan(world)) == [ReleaseNetdev("c1pf0vf0")]
 
 
 def elsewhere(port):
