@@ -24,7 +24,7 @@ class Link:
 
     name: str
     state: str
-    """`up`, `down` or `no carrier`."""
+    """`up`, `down` or `no carrier`. For a bond's member also `not in the bond`, or what is wrong with LACP."""
     speed: int | None = None
     """In Mbit/s, or None if unknown."""
 
@@ -90,7 +90,7 @@ class CardReport:
     host_flows: HostFlows | None = field(default=None, compare=False)
     """None if `flows` is, and from older agents."""
     members: tuple[Link, ...] = field(default=(), compare=False)
-    """The card's ports in the uplink, if that is a bond."""
+    """The card's ports that belong in the uplink, if that is a bond."""
 
     def to_document(self) -> dict[str, Any]:
         """Return the report as JSON data. Keys are added but never removed."""

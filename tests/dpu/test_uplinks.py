@@ -106,6 +106,35 @@ def test_bond_survives_loss_of_either_link(vm):
     assert 0 < seen["offloaded"] <= seen["flows"]
 
 
+def test_bond_reports_members_without_lacp_partner(vm):
+    """The switch is a bond too."""
+    vm.insert_card()
+    dpu.configure(vm, offload=Offload.DISABLED)
+    assert vm.run("dpu-agent apply --stage early").rc == 0
+    vm.sh("""set -e
+        ip netns add wire
+        ip -n wire link add switch up type bond mode 802.3ad lacp_rate fast miimon 100
+        for wire in wire0 wire1; do ip link set $wire netns wire; ip -n wire link set $wire up; done
+        ip link add bond0 type bond mode 802.3ad lacp_rate fast miimon 100
+        for port in p0 p1; do ip link set $port master bond0; done
+        ip link set bond0 up
+        ovs-vsctl add-br br-ex -- add-port br-ex bond0""")
+
+    def wait_for(*states):
+        def members():
+            return [each["state"] for each in dpu.run_json(vm, "status").document["card"]["members"]]
+
+        eventually(lambda: members() == list(states), f"the members {states}", timeout=dpu.SOON, on_timeout=members)
+
+    wait_for("no LACP partner", "no LACP partner")
+    assert dpu.apply(vm).document["reason"] == "BondDegraded"
+    vm.sh("for wire in wire0 wire1; do ip -n wire link set $wire down; ip -n wire link set $wire master switch; done")
+    wait_for("up", "up")
+    vm.sh("ip link set p0 nomaster")
+    wait_for("not in the bond", "up")
+    assert (dpu.dry_run(vm).steps, dpu.ports(vm)) == ([], ["bond0", "c1pf0hpf"])
+
+
 def test_lost_bond_offload_is_reported(vm):
     """The guest has Open vSwitch 3.1.0, which leaves the previous process's flows on the bond's ports."""
     bonded(vm)

@@ -166,6 +166,8 @@ CASES = {
     "the firmware keeps failing": (first_card(fw_errors=1), {"DPUCardUnhealthy": ("dpu-0",)}),
     "the firmware failed long ago": (first_card(fw_errors=1), {}),
     "a bond has lost a member": (first_card(p1="no carrier"), {"DPUUplinkMemberDown": ("dpu-0",)}),
+    "a port has left the bond": (first_card(p1="not in the bond"), {"DPUUplinkMemberDown": ("dpu-0",)}),
+    "a member has no LACP partner": (first_card(p1="no LACP partner"), {"DPUUplinkMemberDown": ("dpu-0",)}),
     "a bond has lost both members": (first_card(link="no carrier", p1="no carrier"), {"DPUUplinkDown": ("dpu-0",)}),
     "a bond is whole, and both directions are offloaded": (first_card(p1="up", outbound=(9, 1)), {}),
     "one direction is not offloaded": (first_card(outbound=(9, 0)), {"DPUTrafficNotOffloaded": ("dpu-0",)}),

@@ -286,6 +286,20 @@ def test_card_bond_reports_its_mode_and_other_ports(tree):
     }  # fmt: skip
 
 
+@pytest.mark.parametrize(
+    ("state", "aggregator", "expected"),
+    [("61", "1", ""), ("77", "1", "no LACP partner"), ("13", "2", "another LACP partner"), ("N/A", "N/A", "")],
+)
+def test_lacp_state_of_a_member_is_read(tree, state, aggregator, expected):
+    port = tree.netdev("p0", 3, tree.function("0000:03:00.0", "a2d6"))
+    bond = tree.netdev("bond0", 4, attributes={"uevent": "DEVTYPE=bond", "bonding/ad_aggregator": "1"})
+    tree.write(port / "bonding_slave/ad_actor_oper_port_state", f"{state}\n")
+    tree.write(port / "bonding_slave/ad_aggregator_id", f"{aggregator}\n")
+    for name in ("upper_bond0", "master"):
+        tree.link(port / name, bond)
+    assert tree.sysfs.netdevs()[0].lacp == expected
+
+
 @pytest.mark.parametrize(("layers", "found"), [(["InfiniBand"], True), (["Ethernet"], False), ([], False)])
 def test_infiniband_is_detected_from_the_link_layer(tree, layers, *, found):
     function = tree.function("0000:03:00.1", "a2d6")

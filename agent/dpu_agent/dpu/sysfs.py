@@ -11,7 +11,7 @@ from dpu_agent.dpu import early, reboots
 from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.events import Events
 from dpu_agent.machine import MachineError, Wake, Watch
-from dpu_agent.model.observation import EarlyStage, Netdev, Platform
+from dpu_agent.model.observation import EarlyStage, Lacp, Netdev, Platform
 from dpu_agent.paths import Paths
 
 MELLANOX = "15b3"
@@ -20,6 +20,7 @@ FUNCTIONS = frozenset({"a2d2", "a2d6", "a2dc", "a2df"})
 _ACPI_MARKS = (b"MLNXBF22", b"MLNXBF33")  # bfscripts' bffamily: BlueField-2, BlueField-3
 _PCI_ADDRESS = re.compile(r"[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]")
 _UP = 0x1  # IFF_UP
+_DEFAULTED = 0x40  # LACP_STATE_DEFAULTED in linux/if_bonding.h: no LACPDU has arrived, or the last one has expired
 SECONDS = 10.0
 """Timeout for files that wait for a lock: a netdev's port name for RTNL, and the LAG state for the driver's."""
 
@@ -111,7 +112,8 @@ class MachineSysfs:
             upper = tuple(each for each in _adjacent_links(here, "upper") if each in found)
             kind = "" if name in card else _kind(here)
             mode = _text(f"{here}/bonding/mode").partition(" ")[0] if kind == "bond" else ""
-            found[name] = replace(found[name], upper=upper, kind=kind, bond_mode=mode)
+            lacp = _lacp(here) if upper and name in card else Lacp.OK
+            found[name] = replace(found[name], upper=upper, kind=kind, bond_mode=mode, lacp=lacp)
             for other in _adjacent_links(here, "lower") if kind == "bond" else ():
                 if other in found and not found[other].upper:
                     found[other] = replace(found[other], upper=(name,))
@@ -239,6 +241,17 @@ def _adjacent_links(here: str, side: str) -> list[str]:
             return sorted(each.name.removeprefix(f"{side}_") for each in entries if each.name.startswith(f"{side}_"))
     except OSError:
         return []
+
+
+def _lacp(here: str) -> Lacp:
+    """Read a member's LACP state. In other bond modes, these files contain `N/A` (bond_sysfs_slave.c)."""
+    state = _text(f"{here}/bonding_slave/ad_actor_oper_port_state")
+    if not state.isdecimal():
+        return Lacp.OK
+    if int(state) & _DEFAULTED:
+        return Lacp.NO_PARTNER
+    active = _text(f"{here}/master/bonding/ad_aggregator")
+    return Lacp.OK if active in ("", _text(f"{here}/bonding_slave/ad_aggregator_id")) else Lacp.OTHER_PARTNER
 
 
 def _kind(here: str) -> str:

@@ -48,6 +48,16 @@ class Flavour(enum.StrEnum):
     OTHER = "other"
 
 
+class Lacp(enum.StrEnum):
+    """What LACP makes of a bond's member. The values are shown as the member's state."""
+
+    OK = ""
+    """Also for a netdev that is not in an 802.3ad bond."""
+    NO_PARTNER = "no LACP partner"
+    OTHER_PARTNER = "another LACP partner"
+    """The switch has not put it into one group with the members that the bond uses."""
+
+
 @dataclass(frozen=True, slots=True)
 class Port:
     """One devlink port of a PCI function."""
@@ -124,6 +134,7 @@ class Netdev:
     ingress_block: int = _added(0, rare=True)
     """Its shared tc ingress block, or 0. Open vSwitch offloads a bond through a block that the bond shares with its
     members. Read only if there is a bond."""
+    lacp: Lacp = _added(Lacp.OK, rare=True)
 
     @property
     def link(self) -> str:

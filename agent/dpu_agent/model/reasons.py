@@ -95,6 +95,9 @@ class Reason(enum.StrEnum):
     SEVERAL_UPLINKS = ("SeveralUplinks", False,
         "Several ports of the card are on the bridge.",
         "Keep only one, or bond them.")
+    BOND_DEGRADED = ("BondDegraded", False,
+        "A port of the card is missing from the uplink's bond, or LACP has not aggregated it.",
+        "Add the port to the bond, or configure the switch ports as one LACP group.")
     LAG_NOT_OFFLOADED = ("LagNotOffloaded", False,
         "The uplink is a bond or VLAN that the card does not offload, so the CPU forwards its traffic slowly.",
         "Follow the hint in the message.")

@@ -123,9 +123,11 @@ def _ago(status: Document, key: str) -> str:
 def _card(card: Document) -> Iterator[str]:
     if card["uplink"]:
         yield f"uplink {_link(card['uplink'])}"
+    members = {member["name"]: member for member in card.get("members", ())}
+    yield from (f"bond member {_link(member)}" for member in members.values())
     for port in card["ports"]:
-        if port != card["uplink"]:
-            yield f"{'bond member' if port in card.get('members', ()) else 'port'} {_link(port)}"
+        if port != card["uplink"] and port["name"] not in members:
+            yield f"port {_link(port)}"
     for function in card["functions"]:
         address, running, stored = function["address"], function["firmware"]["running"], function["firmware"]["stored"]
         pending = " (active after a reset of the card)" if running and stored and stored != running else ""

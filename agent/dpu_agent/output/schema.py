@@ -73,7 +73,7 @@ class OffloadAnswer(TypedDict):
 
 
 class LinkAnswer(TypedDict):
-    """A link: `up`, `down` or `no carrier`."""
+    """A link: `up`, `down` or `no carrier`. A bond's member has more states, and carries traffic only if `up`."""
 
     name: str
     state: str

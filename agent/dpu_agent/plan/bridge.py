@@ -1,6 +1,6 @@
 """The current state of the bridge: its uplink, the matching host PF representor, and where that is attached."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from dpu_agent.model.observation import (
@@ -15,7 +15,17 @@ from dpu_agent.model.observation import (
     PciFunction,
     Port,
 )
-from dpu_agent.plan.ports import Representor, host_pfs, netdev, ports_below, representors, uplink_names
+from dpu_agent.plan.ports import (
+    Representor,
+    eswitch_functions,
+    functions,
+    host_pfs,
+    netdev,
+    port_number,
+    ports_below,
+    representors,
+    uplink_names,
+)
 
 _SYSTEM = ("", "system")
 """In vswitch.xml, these are the Interface types of a plain netdev and the datapath types of a kernel bridge."""
@@ -28,8 +38,15 @@ class Uplink(NamedTuple):
 
     name: str
     functions: tuple[PciFunction, ...]
-    """The PCI functions of its ports, sorted by address."""
+    """The PCI functions that the host's traffic needs, sorted by address. The first one has the host's PF.
+
+    With a bond, the host uses the card's first function, even while that port is not in the bond.
+    """
     netdev: Netdev | None
+    ports: tuple[str, ...]
+    """The card's ports below it."""
+    bond: str
+    """The bond that it is or that it is a VLAN of, or an empty string."""
 
 
 class PortLocation(NamedTuple):
@@ -88,14 +105,16 @@ def bridge_state(observation: Observation, name: str) -> BridgeState:
     cards = uplink_names(observation)
     on_bridge = [one.name for port in bridge.ports for one in port.interfaces if _is_netdev(one)]
     uplinks = tuple(
-        Uplink(one, _functions(cards, ports), netdev(observation, one))
+        _uplink(observation, one, ports, cards)
         for one in dict.fromkeys(on_bridge)
         if (ports := ports_below(observation, one, cards))
     )
     if len(uplinks) != 1:
         known = {*cards, *(one.netdev.name for one in representors(observation))}
         return BridgeState(bridge, uplinks, foreign_netdevs=tuple(one for one in on_bridge if one not in known))
-    hosts = host_pfs(observation, uplinks[0].functions[0])
+    # If the first function has left the PCI bus, the second one's PF is no substitute: the host does not use it.
+    lacks_first = uplinks[0].bond and port_number(observation, functions(observation)[0])
+    hosts = () if lacks_first else host_pfs(observation, uplinks[0].functions[0])
     if len(hosts) != 1:
         return BridgeState(bridge, uplinks, hosts)
     hosted = representors(observation)
@@ -106,9 +125,13 @@ def bridge_state(observation: Observation, name: str) -> BridgeState:
     return BridgeState(bridge, uplinks, hosts, representor, place, other_hosts=tuple(sorted(others & foreign)))
 
 
-def _functions(cards: Mapping[str, PciFunction], ports: Iterable[str]) -> tuple[PciFunction, ...]:
-    found = {cards[port].address: cards[port] for port in ports}
-    return tuple(found[address] for address in sorted(found))
+def _uplink(observation: Observation, name: str, ports: tuple[str, ...], cards: Mapping[str, PciFunction]) -> Uplink:
+    link = netdev(observation, name)
+    lowers = [one for one in observation.netdevs if name in one.upper]
+    bond = next((one.name for one in (link, *lowers) if one and one.kind == "bond"), "")
+    needed = [*(cards[port] for port in ports), *(eswitch_functions(observation)[:1] if bond else ())]
+    by_address = {function.address: function for function in needed}
+    return Uplink(name, tuple(by_address[address] for address in sorted(by_address)), link, ports, bond)
 
 
 def in_kernel(bridge: Bridge) -> bool:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dpu_agent.model.decision import Blocks, DpuProblem
 from dpu_agent.model.observation import EswitchMode, Observation, Ovs, PciFunction
 from dpu_agent.model.reasons import Reason
+from dpu_agent.plan.bond import bond_problems
 from dpu_agent.plan.bridge import BridgeState, PortLocation, Uplink, bridge_state, in_kernel
 from dpu_agent.plan.missing_bridge import bridge_absent, uplink_absent
 from dpu_agent.plan.offload_problems import offload_problems
@@ -16,7 +17,6 @@ from dpu_agent.plan.ports import (
     is_rename_pending,
     is_unread,
     netdev,
-    ports_below,
     representors,
     uplink_names,
 )
@@ -95,6 +95,7 @@ def _bridge(observation: Observation, seen: BridgeState, name: str) -> Iterator[
         )
     else:
         yield from _uplink_down(observation, seen.uplink, name)
+        yield from bond_problems(observation, seen.uplink)
 
 
 def _has_unidentified_port(observation: Observation) -> bool:
@@ -105,8 +106,7 @@ def _has_unidentified_port(observation: Observation) -> bool:
 
 def _uplink_down(observation: Observation, uplink: Uplink, bridge: str) -> Iterator[DpuProblem]:
     """Check the uplink and the ports below it, because a bond without link monitoring stays up regardless."""
-    names = ports_below(observation, uplink.name, uplink_names(observation))
-    ports = [one for name in names if (one := netdev(observation, name))]
+    ports = [one for name in uplink.ports if (one := netdev(observation, name))]
     if uplink.netdev is None or not ports or (uplink.netdev.link == "up" and any(one.link == "up" for one in ports)):
         return
     links = {one.name: one.link for one in (uplink.netdev, *ports)}
@@ -155,7 +155,14 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
             yield from offload_problems(observation, seen.uplink, config)
         subjects = subjects[:1]  # the host uses one PF of a bond
     hosts = [port for function in subjects for port in host_pfs(observation, function)]
-    if not hosts:
+    if seen.uplink and hosts and not seen.host_pfs:
+        yield _on_bridge(
+            Reason.HOST_PF_ABSENT,
+            f"With the bond {seen.uplink.bond}, the host uses the card's first function, which is missing.",
+            "Look for mlx5_core and PCI errors in `journalctl -k`, and power-cycle the host.",
+            State.BLOCKED,
+        )
+    elif not hosts:
         yield _on_bridge(
             Reason.HOST_PF_ABSENT,
             f"{' and '.join(f.address for f in subjects)} {'shows' if len(subjects) == 1 else 'show'} no port for the "

@@ -2,8 +2,9 @@
 
 from dpu_agent.model.observation import EswitchMode, Flows, Netdev, Observation
 from dpu_agent.model.telemetry import CardReadings
-from dpu_agent.plan.offload_problems import uplink_name
-from dpu_agent.plan.ports import netdev, ports_below, uplink_names
+from dpu_agent.plan.bond import member_states
+from dpu_agent.plan.offload_problems import configured_uplink
+from dpu_agent.plan.ports import netdev, uplink_names
 from dpu_shared.card_report import CardReport, FlowCounts, Link
 from dpu_shared.host_config import Offload
 
@@ -14,11 +15,10 @@ def card_report(observation: Observation, readings: CardReadings, flows: Flows |
     ports = tuple(_link(found, readings) for name in sorted(cards) if (found := netdev(observation, name)))
     uplink, can_offload = None, False
     members: tuple[Link, ...] = ()
-    if found := netdev(observation, uplink_name(observation)):
-        uplink = _link(found, readings)
-        below = ports_below(observation, found.name, cards)
-        if len(below) > 1 or found.kind == "bond":
-            members = tuple(port for port in ports if port.name in below)
+    if (seen := configured_uplink(observation)) and (found := seen.netdev):
+        uplink, below = _link(found, readings), seen.ports
+        speeds = {port.name: port.speed for port in ports}
+        members = tuple(Link(name, state, speeds.get(name)) for name, state in member_states(observation, seen).items())
         # A new DPU stays in legacy mode until its host's hand-over. Its state reports that; an alert would be wrong.
         can_offload = all(cards[name].mode is EswitchMode.SWITCHDEV for name in below)
         # A bond without link monitoring stays up when all of its ports are down.

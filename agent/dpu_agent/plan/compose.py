@@ -33,6 +33,7 @@ from dpu_agent.plan.ports import (
     host_pfs,
     in_use,
     netdev,
+    port_number,
     representors,
     rules_apply,
 )
@@ -102,10 +103,9 @@ def _excuse_early_stage(observation: Observation, bridge: str) -> Observation:
 
 
 def _uplink_port(observation: Observation, bridge: str) -> int | None:
-    """Return the uplink's PCI function number. Unlike a host PF's own number, it is known in legacy mode too."""
+    """Return the number of the port whose host PF belongs in the bridge. It is known in legacy mode too."""
     uplink = bridge_state(observation, bridge).uplink
-    number = uplink.functions[0].address.rpartition(".")[2] if uplink else ""
-    return int(number) if number.isdecimal() else None
+    return port_number(observation, uplink.functions[0]) if uplink else None
 
 
 def _mtus(observation: Observation, bridge: str) -> tuple[int | None, int | None]:

@@ -19,10 +19,11 @@ HARMLESS_PROBLEMS = frozenset(
         Reason.UDEV_RULES_EDITED,
         Reason.UDEV_PENDING,
         Reason.UNSEEN,
+        Reason.BOND_DEGRADED,
     }
 )
-"""Problems that do not affect a connected host. Its uplink is in switchdev mode, so those about a function concern the
-other one."""
+"""Problems that do not affect a connected host. Its uplink is in switchdev mode and has a link, so those about a
+function or a bond's member concern the other one."""
 HARMLESS_STEPS = (InstallRules, SetSwitchdev, TriggerUdev, KeepPortNumber, RecordHostMac)
 """The same for steps that are pending, held back or failing."""
 _TOLERABLE = HARMLESS_PROBLEMS | {Reason.LAG_NOT_OFFLOADED, Reason.NETWORK_PENDING}

@@ -6,7 +6,7 @@ affects only what is waited for: every function is still configured, and a recor
 
 from dpu_agent.model.observation import EswitchMode, KnownUplink, Observation
 from dpu_agent.plan.bridge import bridge_state
-from dpu_agent.plan.ports import functions, host_pf_macs, is_unread
+from dpu_agent.plan.ports import eswitch_functions, functions, host_pf_macs, is_unread
 
 _HIDE_HOST = (EswitchMode.LEGACY, EswitchMode.NONE)
 """The modes in which the card has no ports for the host's PFs."""
@@ -18,7 +18,10 @@ def learn_uplink(observation: Observation) -> KnownUplink | None:
     uplink = bridge_state(observation, bridge).uplink
     if uplink is None or observation.network_setup:
         return None
-    addresses = tuple(function.address for function in uplink.functions)
+    # The next boot has to wait for a port that is outside its bond now.
+    addresses = tuple(one.address for one in (eswitch_functions(observation) if uplink.bond else uplink.functions))
+    if not addresses:
+        return None
     macs = set(host_pf_macs(observation))
     known = known_uplink(observation)
     if known and any(is_unread(observation, one) or one.mode in _HIDE_HOST for one in functions(observation)):
@@ -31,7 +34,7 @@ def known_uplink(observation: Observation) -> KnownUplink | None:
     known = observation.configuration.known_uplink
     if known is None or not known.functions or known.bridge != _bridge(observation):
         return None
-    possible = {one.address for one in functions(observation) if one.mode is not EswitchMode.UNSUPPORTED}
+    possible = {one.address for one in eswitch_functions(observation)}
     switch_id = _switch_id(observation, known.functions[0])
     other_card = switch_id and known.switch_id and switch_id != known.switch_id
     return known if possible.issuperset(known.functions) and not other_card else None

@@ -29,10 +29,15 @@ def offload_problems(observation: Observation, uplink: Uplink, config: HostConfi
         return  # report one cause at a time
 
 
-def uplink_name(observation: Observation) -> str:
-    """Return the name of the configured bridge's uplink, or an empty string unless there is exactly one."""
+def configured_uplink(observation: Observation) -> Uplink | None:
+    """Return the configured bridge's uplink, or None unless there is exactly one."""
     config = observation.configuration.current or observation.configuration.last_good
-    uplink = bridge_state(observation, config.bridge).uplink if config else None
+    return bridge_state(observation, config.bridge).uplink if config else None
+
+
+def uplink_name(observation: Observation) -> str:
+    """Return the name of `configured_uplink`, or an empty string."""
+    uplink = configured_uplink(observation)
     return uplink.name if uplink else ""
 
 
@@ -63,6 +68,7 @@ def _causes(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str
             ),
         )
     elif uplink.netdev.kind == "bond":
+        yield from _first_port_outside(observation, uplink)
         if others and not all(function.lag == "switchdev" for function in uplink.functions):
             yield _mixed(uplink, others)
         yield from _bond(uplink, uplink.netdev)
@@ -73,6 +79,16 @@ def _non_card_lowers(observation: Observation, upper: Netdev) -> list[Netdev]:
     """Return the link's lower devices that are not ports of the card."""
     cards = uplink_names(observation)
     return [one for one in observation.netdevs if upper.name in one.upper and one.name not in {*cards, upper.name}]
+
+
+def _first_port_outside(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str]]:
+    """Without link aggregation each port has its own eswitch, and the host's PF is on the first port's."""
+    cards = uplink_names(observation)
+    if all(cards[port] != uplink.functions[0] for port in uplink.ports):
+        yield (
+            f"The card's first port is not in the bond {uplink.name}, so the CPU forwards the host's traffic slowly.",
+            "Add it to the bond again.",
+        )
 
 
 def _mixed(uplink: Uplink, others: list[Netdev]) -> tuple[str, str]:

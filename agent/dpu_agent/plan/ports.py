@@ -99,6 +99,21 @@ def uplink_names(observation: Observation) -> dict[str, PciFunction]:
     }
 
 
+def port_number(observation: Observation, function: PciFunction) -> int | None:
+    """Return the number of a function's physical port, or None if it is unknown.
+
+    The PCI function's number is only the fallback: both ports of a BlueField-4 are function 0, in different domains.
+    """
+    numbers = (port.number for port in ports(observation, function) if port.flavour is Flavour.PHYSICAL)
+    own = function.address.rpartition(".")[2]
+    return next((number for number in numbers if number is not None), int(own) if own.isdecimal() else None)
+
+
+def eswitch_functions(observation: Observation) -> tuple[PciFunction, ...]:
+    """Like `functions`, without those that manage no eswitch, such as an InfiniBand port or a satellite PF."""
+    return tuple(one for one in functions(observation) if one.mode is not EswitchMode.UNSUPPORTED)
+
+
 def ports_below(observation: Observation, name: str, cards: Collection[str]) -> tuple[str, ...]:
     """Return the card's ports behind a link: the link itself, the members of a bond, or the parent of a VLAN.
 

@@ -234,7 +234,7 @@ def _cards(cards: Mapping[tuple[str, str], CardReport]) -> Iterable[Metric]:
     )
     yield _gauge(
         "dpu_uplink_member_up",
-        "1 if this port of the card in the uplink's bond has a link, and 0 otherwise.",
+        "1 if this port of the card is in the uplink's bond, with a link and, for LACP, a partner, and 0 otherwise.",
         ("resource", "dpu", "port"),
         {(*key, port.name): port.state == "up" for key, card in cards.items() for port in card.members},
     )

@@ -137,7 +137,7 @@ static int get_link_ksettings(struct net_device *dev, struct ethtool_link_ksetti
 {
 	struct card_netdev *priv = netdev_priv(dev);
 
-	if (!priv->uplink)
+	if (priv->fn && !priv->uplink)
 		return -EOPNOTSUPP;
 	settings->base.speed = netif_carrier_ok(dev) ? SPEED_25000 : SPEED_UNKNOWN;
 	settings->base.duplex = netif_carrier_ok(dev) ? DUPLEX_FULL : DUPLEX_UNKNOWN;
@@ -153,6 +153,7 @@ static const struct ethtool_ops card_ethtool_ops = {
 };
 
 static const struct ethtool_ops far_ethtool_ops = {
+	.get_link_ksettings = get_link_ksettings, /* LACP needs a speed at both ends */
 	.get_link = ethtool_op_get_link,
 };
 

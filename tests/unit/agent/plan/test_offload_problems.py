@@ -57,8 +57,8 @@ def alone():
 
 
 @pytest.mark.parametrize(
-    "world", [healthy(), on_bond(healthy()), on_vlan(healthy()), alone(), on_bond(healthy(), offloaded="")],
-    ids=["a port", "a bond", "a VLAN of a port", "a bond of one port", "a driver that reports no state"],
+    "world", [healthy(), on_bond(healthy()), on_vlan(healthy()), on_bond(healthy(), offloaded="")],
+    ids=["a port", "a bond", "a VLAN of a port", "a driver that reports no state"],
 )  # fmt: skip
 def test_offloaded_uplink_has_no_problem(world):
     assert reasons(plan(world)) == []
@@ -150,7 +150,11 @@ def test_offloaded_uplink_flows_clear_a_vlan():
 def test_driver_state_overrides_flows_for_a_bond():
     for world in (mixed(), on_bond(healthy(), offloaded="disabled")):
         assert unverified_uplink(world) == ""
-        assert reasons(plan(replace(world, flows=Flows(10, 2, on_wire=1)))) == ["LagNotOffloaded"]
+        assert "LagNotOffloaded" in reasons(plan(replace(world, flows=Flows(10, 2, on_wire=1))))
+
+
+def test_bond_of_the_first_port_alone_is_offloaded():
+    assert reasons(plan(alone())) == ["BondDegraded"]
 
 
 def test_no_problem_if_offload_is_disabled():

@@ -16,6 +16,7 @@ from tests.unit.agent.worlds import (
     F0,
     F1,
     actions,
+    auxiliary,
     configured,
     early_boot,
     first_boot,
@@ -152,3 +153,15 @@ def test_port_under_the_bridge_is_reported():
     second = with_port(unplugged, "br-ex", foreign_port("p1", 7))
     worlds = (first_boot(), on_bond(healthy()), on_vlan(healthy()), second, unplugged)
     assert [plan(each).uplink_port for each in worlds] == [0, 0, 0, 1, None]
+
+
+@pytest.mark.parametrize("layout", [lambda world: world, auxiliary], ids=["on the function", "auxiliary"])
+def test_port_number_does_not_depend_on_the_pci_address(layout):
+    """Both ports of a BlueField-4 are function 0."""
+    world, address = healthy(), "0001:03:00.0"
+    netdevs = tuple(replace(one, function=address) if one.function == F1 else one for one in world.netdevs)
+    world = replace(
+        world, functions=(world.functions[0], replace(world.functions[1], address=address)), netdevs=netdevs
+    )
+    second = with_port(without_port(world, "br-ex", "p0"), "br-ex", foreign_port("p1", 7))
+    assert [plan(layout(each)).uplink_port for each in (world, second)] == [0, 1]
