@@ -1,5 +1,6 @@
 """Runs the steps of a plan in order, and verifies each one by observing the machine again."""
 
+import errno
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import NamedTuple, Protocol, assert_never
@@ -151,7 +152,7 @@ def perform(action: Action, machine: Machine) -> None:
             # under that name were still queued, udev would read the representor's attributes and give the uplink the
             # wrong name.
             machine.udev.settle()
-            machine.devlink.set_switchdev(action.function)
+            _set_switchdev(action, machine)
             # An observation during udev's renaming would have to be repeated, and its reads from /sys spin while the
             # RTNL lock is held (net/core/net-sysfs.c, `restart_syscall`). The verification reports a slow udev.
             with suppress(MachineError):
@@ -184,6 +185,24 @@ def perform(action: Action, machine: Machine) -> None:
             machine.ovsdb.record_host_mac(action.bridge, action.mac)
         case _:
             assert_never(action)
+
+
+def _set_switchdev(action: SetSwitchdev, machine: Machine) -> None:
+    """Change the mode, without the uplink's offloaded rules if they block that.
+
+    mlx5 offloads rules in legacy mode too, and refuses a change while it has any (en_tc.c, `mlx5e_configure_flower`;
+    eswitch.c, `mlx5_esw_try_lock`). Under traffic, Open vSwitch always has some. Stopping it would cut the DPU off if
+    the agent died meanwhile; without a qdisc, it only falls back to the kernel datapath.
+    """
+    try:
+        machine.devlink.set_switchdev(action.function)
+    except MachineError as error:
+        if error.errno != errno.EBUSY or not action.uplink:
+            raise
+        with machine.links.without_ingress_qdisc(action.uplink) as removed:
+            if not removed:
+                raise
+            machine.devlink.set_switchdev(action.function)
 
 
 def _verify(step: Step, before: DpuPlan, observation: Observation, after: DpuPlan) -> _Check:

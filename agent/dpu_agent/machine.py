@@ -7,6 +7,7 @@ may still have happened, so the caller observes the machine afterwards.
 
 import errno as errnos
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -211,6 +212,10 @@ class Links(Protocol):
 
     def ingress_blocks(self) -> Mapping[int, int]:
         """Return `Netdev.ingress_block` by ifindex, for the netdevs that have one."""
+        ...
+
+    def without_ingress_qdisc(self, netdev: str) -> AbstractContextManager[bool]:
+        """Delete the netdev's ingress qdisc with its rules, and add one after the block. Yields whether it had one."""
         ...
 
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None: ...

@@ -2,6 +2,7 @@
 
 import pytest
 
+from dpu_agent.model.observation import OFFLOAD_MARK
 from dpu_shared.host_config import Mode, Offload
 from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
@@ -198,6 +199,32 @@ def test_live_bridge_defers_both_mode_changes(vm):
     dpu.configure(vm, offload=Offload.DISABLED, disruption=Disruption.LINK_FLAP)
     assert dpu.configured(vm).done == [*SWITCHDEV, *PORT]
     assert dpu.sets(vm) == [1, 1]
+
+
+@pytest.mark.parametrize("uplink", ["p0", pytest.param("bond0", marks=pytest.mark.long)])
+def test_new_dpu_changes_mode_despite_offloaded_rules(vm, uplink):
+    """A new DPU gets hw-offload at once, and its mode change only when the host is drained."""
+    vm.knob(0, "busy_with_flows", 1)
+    vm.wire_side()
+    vm.host_side()
+    vm.bridge(uplink)
+    dpu.configure(vm)
+    assert dpu.apply(vm).held == [*SWITCHDEV, RESTART]
+    vm.sh("ovs-ofctl add-flow br-ex ip,nw_dst=172.31.0.255,actions=drop")
+    vm.service("traffic", "exec ip netns exec wire ping -q -b -i 0.2 172.31.0.255")
+    try:
+        eventually(lambda: vm.knob_value(0, "flows") != "0", "an offloaded rule", timeout=dpu.SOON)
+        assert "busy" in vm.run(f"devlink dev eswitch set pci/{FUNCTIONS[0]} mode switchdev").stderr
+        qdisc = vm.sh("tc qdisc show dev p0 ingress")
+        # Without the restart that usually follows, nothing else would bring the qdisc back.
+        vm.sh(f"ovs-vsctl remove open_vswitch . external_ids {OFFLOAD_MARK}")
+        dpu.configure(vm, disruption=Disruption.LINK_FLAP)
+        assert dpu.apply(vm).done[:2] == SWITCHDEV
+        assert vm.sh("tc qdisc show dev p0 ingress") == qdisc
+        dpu.pings(vm)
+        eventually(lambda: vm.knob_value(0, "flows") != "0", "offloaded rules again", timeout=dpu.SOON)
+    finally:
+        vm.run("systemctl stop traffic; ip link del bond0")
 
 
 def test_report_only_reports_drift_without_changes(vm):

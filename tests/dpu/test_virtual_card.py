@@ -248,6 +248,18 @@ def test_offloaded_flows_keep_the_eswitch_busy(vm):
     vm.sh("ip netns del wire; ip netns del host; ovs-vsctl remove open_vswitch . other_config hw-offload")
 
 
+def test_rule_in_legacy_mode_blocks_the_change(vm):
+    vm.sh("tc qdisc add dev p0 ingress")
+    try:
+        add = "tc filter add dev p0 ingress flower skip_sw action"
+        assert not vm.run(f"{add} mirred egress redirect dev lo").ok
+        vm.sh(f"{add} drop")
+        assert "E-Switch is busy" in change(vm, "switchdev", check=False)
+    finally:
+        vm.sh("tc qdisc del dev p0 ingress")
+    change(vm, "switchdev")
+
+
 def test_guest_has_network_and_correct_time(vm):
     assert abs(float(vm.sh("date +%s.%N")) - time.time()) < 10
     assert "10.0.2." in vm.sh("ip -br address show oob_net0")

@@ -147,6 +147,18 @@ shared['attrs'] = [('KIND', 'ingress'), ('INGRESS_BLOCK', 7)]
 with NetlinkSocket(family=0) as plain:
     list(plain.nlm_request(shared, 36, 0x405))  # RTM_NEWQDISC; request, acknowledge, create
 """
+WITHOUT_QDISC = """
+made('p2'); made('p3'); kernel.tc('add', 'clsact', index('p3'))
+def ingress(name):
+    return [each.get_attr('TCA_KIND') for each in kernel.get_qdiscs(index(name)) if each['parent'] == 0xFFFFFFF1]
+def around(name):
+    try:
+        with links.without_ingress_qdisc(name) as removed:
+            during = ingress(name)
+            raise MachineError('The change failed.', 'Try again.')
+    except MachineError:
+        return removed, during, ingress(name), links.ingress_blocks().get(index(name))
+"""
 WATCHED = """
 made('p0', 'veth'); woken = queue.Queue(); watch = links.watch(woken.put)
 kernel.link('set', index=index('p0-peer'), state='down')
@@ -160,6 +172,7 @@ def results():
     scenes |= {name: (body, result) for name, (body, result, _) in SETTING.items()}
     scenes["lent"] = (LENT, "[links.lent(name) for name in ('p0', 'p1', 'p7')]")
     scenes["blocks"] = (BLOCKS, "[links.ingress_blocks().get(index(name)) for name in ('p0', 'p1')]")
+    scenes["without"] = (BLOCKS + WITHOUT_QDISC, "[around(name) for name in ('p0', 'p1', 'p2', 'p3')]")
     scenes["watched"] = (WATCHED, "woken.get(timeout=30), watch.close()")
     own = [] if os.geteuid() == 0 else ["--map-root-user"]
     done = subprocess.run(
@@ -196,6 +209,15 @@ def test_link_with_a_foreign_mac_filter_is_lent():
 
 def test_shared_ingress_block_is_found():
     assert results()["blocks"] == [7, None]
+
+
+def test_ingress_qdisc_returns_with_its_block():
+    assert results()["without"] == [
+        [True, [], ["ingress"], 7],
+        [True, [], ["ingress"], None],
+        [False, [], [], None],
+        [False, ["clsact"], ["clsact"], None],
+    ]
 
 
 def test_link_change_wakes_the_watch():

@@ -4,7 +4,7 @@ Class and field names appear in JSON output and metrics, so they must not change
 """
 
 from collections.abc import Container
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from dpu_shared.steps import Disruption
 
@@ -14,6 +14,8 @@ class SetSwitchdev:
     """Put a function's eswitch into switchdev mode."""
 
     function: str
+    uplink: str = field(default="", kw_only=True, compare=False)
+    """The function's port, if the tc rules on it are Open vSwitch's. They are removed if they block the change."""
 
     @property
     def what(self) -> str:

@@ -36,6 +36,7 @@ from dpu_agent.plan.ports import (
     port_number,
     representors,
     rules_apply,
+    uplink_names,
 )
 from dpu_agent.plan.preconditions import problems
 from dpu_shared.host_config import HostConfig, Mode, Offload
@@ -242,11 +243,19 @@ def _switchdev(observation: Observation, function: PciFunction, stage: Stage) ->
     now = "It has no mode yet" if function.mode is EswitchMode.NONE else "It is in legacy mode"
     used = _describe_traffic(observation, function, stage)
     return Step(
-        SetSwitchdev(function.address),
+        SetSwitchdev(function.address, uplink=_bridged_port(observation, function)),
         f"{now}, in which the card's flows can't be offloaded{f'; {used}' if used else ''}.",
         Disruption.LINK_FLAP if used else Disruption.NONE,
         at_boot=_next_boot_helps(observation, stage, function.address) or not used,
     )
+
+
+def _bridged_port(observation: Observation, function: PciFunction) -> str:
+    """Return the function's physical port if a bridge has it, or a bond or VLAN of it. Otherwise return ''."""
+    own = [name for name, owner in uplink_names(observation).items() if owner == function]
+    bridges = observation.ovs.bridges if observation.ovs else ()
+    uplinks = (uplink for bridge in bridges for uplink in bridge_state(observation, bridge.name).uplinks)
+    return next((port for uplink in uplinks for port in uplink.ports if port in own), "")
 
 
 def _next_boot_helps(observation: Observation, stage: Stage, function: str = "") -> bool:

@@ -40,7 +40,7 @@ def _depends(action: Action, earlier: Action, bridged: Collection[str]) -> bool:
             # Without the rules, NetworkManager would take over the representors that a mode change creates.
             return isinstance(action, SetSwitchdev | TriggerUdev)
         case SetSwitchdev():
-            # mlx5 rejects a mode change while the function has offloaded flows, which only the uplink's would get.
+            # Offloaded flows are in the way of a mode change, and only the uplink's function would get any.
             return isinstance(action, SetOffload | RestartVswitchd) and earlier.function in bridged
         case SetOffload():
             return isinstance(action, RestartVswitchd)

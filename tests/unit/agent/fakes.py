@@ -1,6 +1,7 @@
 """A fake machine that follows `model.py` and can be made to fail, hang or ignore actions, and a fake clock."""
 
 from collections.abc import Callable
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
 from dpu_agent.loop.reconciler import DpuReconciler
@@ -89,6 +90,8 @@ class Part:
     observations: int = 0
     distort: Callable[[Observation], Observation] = lambda world: world
     """Transforms the machine's real state into what an observation returns."""
+    qdiscs: set[str] = field(default_factory=set)
+    """The netdevs that have an ingress qdisc."""
     closed: bool = False
     budget: WaitBudget | None = None
     health: Callable[[], tuple[HealthReporter, ...]] = lambda: (HealthReporter("fw", healthy=True),)
@@ -169,6 +172,15 @@ class _Face:
 
     def set_link(self, netdev, *, up, mtu):
         self._part.act(SetLink(netdev, up=up, mtu=mtu))
+
+    @contextmanager
+    def without_ingress_qdisc(self, netdev):
+        removed = self._part.qdiscs & {netdev}
+        self._part.qdiscs -= removed
+        try:
+            yield bool(removed)
+        finally:
+            self._part.qdiscs |= removed
 
     def restart_vswitchd(self):
         self._part.act(RestartVswitchd())

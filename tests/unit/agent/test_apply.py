@@ -322,3 +322,27 @@ def test_udev_settles_before_mode_change():
     assert outcome.failure is not None
     assert isinstance(outcome.failure.step.action, SetSwitchdev)
     assert SetSwitchdev not in map(type, part.calls)
+
+
+def with_offloaded_rules(world, function, port):
+    part = Part(unlimited(world), qdiscs={port})
+
+    def refuse(action):
+        if action == SetSwitchdev(function) and port in part.qdiscs:
+            raise BUSY
+
+    part.before = refuse
+    return part
+
+
+@pytest.mark.parametrize("uplink", [lambda world: world, w.on_bond], ids=["port", "bond"])
+def test_rules_of_open_vswitch_do_not_block_the_mode_change(uplink):
+    part = with_offloaded_rules(uplink(w.legacy(w.healthy(), w.F0)), w.F0, "p0")
+    outcome, _ = run(part)
+    assert (outcome.failure, outcome.done[0].action, part.qdiscs) == (None, SetSwitchdev(w.F0), {"p0"})
+
+
+def test_rules_on_a_port_outside_the_bridges_are_kept():
+    part = with_offloaded_rules(w.legacy(w.healthy(), w.F1), w.F1, "p1")
+    outcome, _ = run(part)
+    assert (outcome.failure.message, part.calls) == (BUSY.message, [SetSwitchdev(w.F1)])

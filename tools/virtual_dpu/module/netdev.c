@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-/* The netdevs: pairs that hand each other frames, and a hardware that accepts every flower rule without doing anything. */
+/* The netdevs: pairs that hand each other frames, and a hardware that accepts flower rules without doing anything. */
 #include <linux/ethtool.h>
 #include <net/flow_offload.h>
 #include <net/pkt_cls.h>
@@ -42,13 +42,26 @@ static int stop(struct net_device *dev)
 	return 0;
 }
 
+/* Without an eswitch, mlx5 can drop and track packets, but not send them to another kind of netdev (en/tc/act/act.c). */
+static bool redirects(struct flow_cls_offload *rule)
+{
+	struct flow_action_entry *action;
+	int index;
+
+	flow_action_for_each(index, action, &flow_cls_offload_flow_rule(rule)->action) {
+		if (action->id != FLOW_ACTION_DROP && action->id != FLOW_ACTION_CT && action->id != FLOW_ACTION_GOTO)
+			return true;
+	}
+	return false;
+}
+
 static int flower(struct card_function *fn, struct flow_cls_offload *rule)
 {
 	int err;
 
 	switch (rule->command) {
 	case FLOW_CLS_REPLACE:
-		if (fn->mode != DEVLINK_ESWITCH_MODE_SWITCHDEV)
+		if (fn->mode != DEVLINK_ESWITCH_MODE_SWITCHDEV && redirects(rule))
 			return -EOPNOTSUPP;
 		err = xa_insert(&fn->flows, rule->cookie, xa_mk_value(1), GFP_KERNEL);
 		if (!err)

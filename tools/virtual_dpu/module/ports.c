@@ -20,6 +20,13 @@ static int fn_hw_addr_get(struct devlink_port *dl, u8 *address, int *length, str
 	return 0;
 }
 
+/* The host's netdev keeps its address until its driver loads again, here at `host_pf`. */
+static int fn_hw_addr_set(struct devlink_port *dl, const u8 *address, int length, struct netlink_ext_ack *extack)
+{
+	ether_addr_copy(container_of(dl, struct card_port, dl)->hw_addr, address);
+	return 0;
+}
+
 /* mlx5 explains a capability that the firmware lacks. devlink skips the attribute, but the message ends up in the successful dump. */
 static int fn_max_io_eqs_get(struct devlink_port *dl, u32 *count, struct netlink_ext_ack *extack)
 {
@@ -30,6 +37,7 @@ static int fn_max_io_eqs_get(struct devlink_port *dl, u32 *count, struct netlink
 static const struct devlink_port_ops function_ops = {
 	.port_fn_max_io_eqs_get = fn_max_io_eqs_get,
 	.port_fn_hw_addr_get = fn_hw_addr_get,
+	.port_fn_hw_addr_set = fn_hw_addr_set,
 };
 
 static void switch_id(struct card_function *fn, struct devlink_port_attrs *attrs)

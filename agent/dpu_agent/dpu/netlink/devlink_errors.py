@@ -37,8 +37,8 @@ KNOWN = (
         errnos.EBUSY,
         "E-Switch is busy",
         terminal=False,
-        hint="Offloaded flows are using the eswitch; the agent will retry. If this persists, stop ovs-vswitchd and "
-        "delete the remaining flows with `tc qdisc del dev NETDEV ingress`, or reboot the DPU.",
+        hint="Offloaded flows are using the eswitch; the agent will retry, and removes only those of Open vSwitch. If "
+        "this persists, delete the others with `tc qdisc del dev NETDEV ingress`, or reboot the DPU.",
     ),
     KnownError(
         errnos.EBUSY,

@@ -1,11 +1,13 @@
 """Links, addresses, routes and qdiscs of the machine, through pyroute2's `IPRoute`."""
 
 import socket
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import NamedTuple, TypeVar
 
 from pyroute2 import IPRoute, NetlinkError
-from pyroute2.netlink import nlmsg, rtnl
+from pyroute2.netlink import NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST, nlmsg, rtnl
+from pyroute2.netlink.nlsocket import NetlinkSocket
 from pyroute2.netlink.rtnl.tcmsg import tcmsg
 
 from dpu_agent.dpu.abandonable import AbandonableCalls
@@ -31,7 +33,7 @@ class _QdiscMessage(nlmsg):  # type: ignore[misc]
     """A qdisc with the attribute for shared blocks, which pyroute2's `tcmsg` lacks."""
 
     fields = tcmsg.fields
-    nla_map = ((13, "TCA_INGRESS_BLOCK", "uint32"),)
+    nla_map = ((1, "TCA_KIND", "asciiz"), (13, "TCA_INGRESS_BLOCK", "uint32"))
 
 
 class NetworkLink(NamedTuple):
@@ -66,11 +68,48 @@ class KernelLinks:
         return any(address and not int(address[:2], 16) & 1 for address in addresses)  # the lowest bit means multicast
 
     def ingress_blocks(self) -> Mapping[int, int]:
-        def qdiscs(kernel: Channel) -> list[Message]:
-            kernel.register_policy(rtnl.RTM_NEWQDISC, _QdiscMessage)
-            return complete_dump(kernel, kernel.get_qdiscs)
+        qdiscs = self._query(_qdiscs)
+        return {each["index"]: block for each in qdiscs if (block := each.get_attr("TCA_INGRESS_BLOCK"))}
 
-        return {each["index"]: block for each in self._query(qdiscs) if (block := each.get_attr("TCA_INGRESS_BLOCK"))}
+    @contextmanager
+    def without_ingress_qdisc(self, netdev: str) -> Iterator[bool]:
+        def find(kernel: Channel) -> Message | None:
+            index = socket.if_nametoindex(netdev)
+            own = (each for each in _qdiscs(kernel) if each["index"] == index)
+            return next((each for each in own if each.get_attr("TCA_KIND") == "ingress"), None)
+
+        qdisc = self._query(find)
+        if qdisc is None:
+            yield False
+            return
+        self._change_qdisc(netdev, rtnl.RTM_DELQDISC, qdisc)
+        try:
+            yield True
+        finally:
+            # Open vSwitch adds the qdisc only when it opens a port (lib/netdev-offload-tc.c, netdev_tc_init_flow_api).
+            self._change_qdisc(netdev, rtnl.RTM_NEWQDISC, qdisc)
+
+    def _change_qdisc(self, netdev: str, command: int, qdisc: Message) -> None:
+        """Delete this qdisc, or create one like it. A bond's member then joins the bond's block again."""
+        request = _QdiscMessage()
+        request.update({key: qdisc[key] for key in ("index", "handle", "parent")})
+        request["attrs"] = [("TCA_KIND", "ingress")]
+        adding = command == rtnl.RTM_NEWQDISC
+        if adding and (block := qdisc.get_attr("TCA_INGRESS_BLOCK")):
+            request["attrs"].append(("TCA_INGRESS_BLOCK", block))
+
+        def send() -> None:
+            with NetlinkSocket(family=socket.NETLINK_ROUTE, ext_ack=True) as kernel:
+                list(kernel.nlm_request(request, command, NLM_F_REQUEST | NLM_F_ACK | (NLM_F_CREATE if adding else 0)))
+
+        what = f"The ingress qdisc of {netdev} cannot be {'added again' if adding else 'deleted'}"
+        try:
+            self._calls.run(f"The network interface {netdev}", send, seconds=SET_SECONDS)
+        except NetlinkError as error:
+            hint = "See `dmesg` for driver errors. A restart of ovs-vswitchd recreates the qdisc."
+            raise MachineError(f"{what}: {error.args[1]}.", hint, errno=error.code) from error
+        except OSError as error:
+            raise _transport_error(what, error) from error
 
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None:
         what = f"{netdev} cannot be set"
@@ -121,6 +160,11 @@ class KernelLinks:
             ) from error
         except OSError as error:
             raise _transport_error("The network interfaces cannot be listed", error) from error
+
+
+def _qdiscs(kernel: Channel) -> list[Message]:
+    kernel.register_policy(rtnl.RTM_NEWQDISC, _QdiscMessage)
+    return complete_dump(kernel, kernel.get_qdiscs)
 
 
 def _carrying(kernel: Channel) -> frozenset[str]:
