@@ -90,7 +90,7 @@ def wait(what, come):
 
 
 def start(flags, conf):
-    """Go through ovnkube's startup checks and waits in order, then serve the health endpoint."""
+    """Go through ovnkube's startup checks and waits in order."""
     for number in range(40):  # the real one logs more before any error than the kubelet keeps
         print(f"I0101 00:00:00.000000       1 reflector.go:430] Caches populated for resource {number}", flush=True)
     node = flags["init-node"]
@@ -121,6 +121,9 @@ def start(flags, conf):
         "ovs-vsctl", "--no-wait", "set", "Open_vSwitch", ".", *(f'external_ids:{k}="{v}"' for k, v in ids.items())
     )
     wait("ovn-controller", (RUN / "ovn" / "ovn-controller.pid").exists)
+
+
+def serve(flags, conf):
     if address := flags.get("healthz-bind-address") or conf.get("kubernetes", {}).get("healthz-bind-address"):
         serve_healthz(address)
     signal.pause()
@@ -153,7 +156,8 @@ class _Healthz(socketserver.StreamRequestHandler):
         self.wfile.write(f"HTTP/1.1 {'200 OK' if healthy else '404 Not Found'}\r\n\r\n{body}".encode())
 
 
-def main():
+def main(run=serve):
+    """Start, and then call `run`, which does not return."""
     # The real one cancels its context, and exits without an error (ovn-kubernetes, cmd/ovnkube/ovnkube.go).
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     release = os.environ.get("OVNKUBE_RELEASE", "v1.1.0")
@@ -164,6 +168,7 @@ def main():
     conf = configured(flags.get("config-file", ""))
     vet(flags, conf, release)
     start(flags, conf)
+    run(flags, conf)
 
 
 if __name__ == "__main__":

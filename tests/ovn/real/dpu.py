@@ -33,7 +33,6 @@ class Dpu(Kubelet):
         self.switch = None
         self.pod = None
         self.ready = False
-        self.liveness_restarts = 0
         self._paused = self._initialized = self._started = False
         self._failures, self._next_probe = 0, 0.0
         self._files = {}
@@ -133,7 +132,6 @@ class Dpu(Kubelet):
         self.ready = ovnkube.probe("readinessProbe").ok
         self._failures = 0 if ovnkube.probe("livenessProbe").ok else self._failures + 1
         if self._failures >= ovnkube.spec["livenessProbe"]["failureThreshold"]:
-            self.liveness_restarts += 1
             ovnkube.stop()
 
     def _report_readiness(self):

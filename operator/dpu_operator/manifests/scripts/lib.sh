@@ -1,7 +1,8 @@
 #!/bin/bash
 # Shared by the start scripts: loads this DPU's variables, waits for them, and restarts a program when they change.
 # A script that sources this file sets USES to the names of the variables that its program depends on, and may set
-# WATCHED_FILES. Environment variables can override the paths.
+# WATCHED_FILES, and NEEDS_RESTART to a function that checks for other changes. Environment variables can override the
+# paths.
 ENV_DIR=${ENV_DIR:-/env}
 RUN_OVN=${RUN_OVN:-/var/run/ovn}
 ETC_OVN=${ETC_OVN:-/etc/ovn}
@@ -20,6 +21,7 @@ PID_FILE=${WAITING%/*}/program.pid
 TERMINATION_LOG=${TERMINATION_LOG:-/dev/termination-log}
 USES=(${USES[@]+"${USES[@]}"})
 WATCHED_FILES=(${WATCHED_FILES[@]+"${WATCHED_FILES[@]}"})
+NEEDS_RESTART=false
 : "${K8S_NODE:?must be the node name of this DPU}"
 
 log() {
@@ -53,6 +55,11 @@ inputs() {
   if ((${#WATCHED_FILES[@]})); then
     cksum "${WATCHED_FILES[@]}" 2>/dev/null || true
   fi
+}
+
+have_inputs_changed() {
+  [[ "$(inputs)" != "${BEFORE}" ]] || return 1
+  log "A variable or file that this container uses has changed. Restarting the container."
 }
 
 # Wait until the operator has mapped this DPU to a tenant node. The arguments are a command to run in each iteration
@@ -115,8 +122,7 @@ supervise() {
     trap - TERM INT
     # A signal that arrives before the line above is missed here. The program's exit then stops this loop.
     while sleep "${POLL_SECONDS}" && kill -0 "${program}" 2>/dev/null; do
-      if [[ "$(inputs)" != "${BEFORE}" ]]; then
-        log "A variable or file that this container uses has changed. Restarting the container."
+      if have_inputs_changed || "${NEEDS_RESTART}"; then
         touch "${changed}"
         kill -TERM "${program}" 2>/dev/null
         sleep "${STOP_SECONDS}"

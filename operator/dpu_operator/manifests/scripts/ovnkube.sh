@@ -23,7 +23,8 @@ source "${HERE}/lib.sh"
 source "${HERE}/chassis.sh"
 # shellcheck source=take-back.sh
 source "${HERE}/take-back.sh"
-SYS_NET=${SYS_NET:-/sys/class/net}
+# shellcheck source=switch.sh
+source "${HERE}/switch.sh"
 
 # Check whether this ovnkube accepts a flag. --help does not list all of them, but --version parses them and exits.
 accepts() {
@@ -175,6 +176,8 @@ esac
 gateway_interface=$(external_id ovn-gw-interface)
 if [[ -n "${gateway_interface}" && -e "${SYS_NET}/${gateway_interface}" ]]; then
   args+=(--gateway-interface "${gateway_interface}")
+else
+  gateway_interface=""
 fi
 GATEWAY_NEXTHOP=${GATEWAY_NEXTHOP:-$(external_id ovn-gw-nexthop)}
 GATEWAY_VLANID=${GATEWAY_VLANID:-$(external_id ovn-gw-vlanid)}
@@ -200,5 +203,6 @@ else
   touch "${NO_HEALTHZ}"
 fi
 
+prepare_switch "${gateway_interface}"
 log "Starting ovnkube for the tenant's node ${TENANT_K8S_NODE}."
 supervise "${program[@]}" "${args[@]}" "$@"

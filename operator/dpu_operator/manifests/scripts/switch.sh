@@ -1,0 +1,188 @@
+#!/bin/bash
+# Sourced after lib.sh: notices when the DPU's switch no longer is what ovnkube found or made at its start.
+#
+# ovnkube reads the host's port and sets up Open vSwitch once. Later it checks only the numbers of the uplink and the
+# patch port (ovn-kubernetes, pkg/node/openflow_manager.go, checkPorts), and stays healthy whatever else changes. A
+# restart repairs everything, and interrupts no traffic that still passes.
+#
+# The checks compare the switch with its own earlier state, not with what ovnkube should have made of it. So a wrong
+# guess about a release costs one restart, and can't cause a loop.
+SYS_NET=${SYS_NET:-/sys/class/net}
+OVNKUBE_CONF=${OVNKUBE_CONF:-/run/ovnkube-config/ovnkube.conf}
+# While this file exists, the readiness probe prints it and fails.
+NOT_READY=${WAITING%/*}/ovnkube-not-ready
+# By description: what ovnkube has read, what it has written, and the earlier values of both.
+declare -A READ=() WRITTEN=() EARLIER=()
+# By name: the ifindex and MTU of each port that ovnkube has plugged into br-int.
+declare -A PLUGGED=()
+HAS_STARTED="" SUSPECTED=""
+
+vsctl() {
+  ovs-vsctl --timeout=4 "$@" 2>/dev/null
+}
+
+# Print the last value of a key of ovnkube.conf. Only the section [gateway] has the keys that are read here.
+gateway_setting() {
+  sed -n "s/^ *$1 *= *\"\{0,1\}\([^\" ]*\).*/\1/p" "${OVNKUBE_CONF}" 2>/dev/null | tail -n 1 || true
+}
+
+# Print the first of these netdevs whose port name matches the pattern $1.
+find_port() {
+  local pattern=$1 name port
+  shift
+  for name in "$@"; do
+    if read -r port 2>/dev/null <"${SYS_NET}/${name}/phys_port_name" && [[ "${port}" =~ ${pattern} ]]; then
+      printf '%s' "${name}"
+      return
+    fi
+  done
+  return 1
+}
+
+# Set BRIDGE, HOST_PORT, READ and WRITTEN. Fails unless Open vSwitch responds and the host's port works.
+read_switch() {
+  local output values next_hop
+  BRIDGE=$(vsctl port-to-br "${GATEWAY}") || BRIDGE=${GATEWAY}
+  output=$(vsctl list-ifaces "${BRIDGE}") || return
+  mapfile -t values <<<"${output}"
+  # As ovnkube finds it (pkg/util/ovs.go, GetDPUHostInterface).
+  HOST_PORT=$(find_port '^(c[0-9]+)?pf[0-9]+$' "${values[@]}") || return
+  output=$(vsctl get Interface "${HOST_PORT}" ofport \
+    -- get Bridge "${BRIDGE}" _uuid -- --if-exists get Bridge "${BRIDGE}" external_ids:dpu-host-mac \
+    -- --if-exists get Open_vSwitch . other_config:hw-offload external_ids:system-id external_ids:hostname \
+    external_ids:ovn-remote external_ids:ovn-encap-type external_ids:ovn-encap-ip external_ids:ovn-bridge-mappings \
+    -- get Port "${HOST_PORT}" tag) || return
+  mapfile -t values <<<"${output//\"/}"
+  [[ "${values[0]}" =~ ^[1-9] ]] || return
+  read -r _ _ next_hop _ < <(ip -4 route show default dev "${BRIDGE}" 2>/dev/null) || true
+  READ=(
+    ["The OpenFlow number of the host's port"]=${values[0]}
+    ["The UUID of the bridge"]=${values[1]}
+    ["The host's MAC address"]=${values[2]}
+    ["The setting hw-offload"]=${values[3]:-false}
+    ["The default gateway"]=${next_hop}
+  )
+  # Other programs add their own bridge mappings.
+  [[ ",${values[9]}" =~ ,(physnet:[^,]*) ]] && values[9]=${BASH_REMATCH[1]} || values[9]=""
+  WRITTEN=(
+    ["The chassis ID"]=${values[4]:-none}
+    ["The hostname in Open vSwitch"]=${values[5]:-none}
+    ["The address of the southbound database"]=${values[6]:-none}
+    ["The tunnel type"]=${values[7]:-none}
+    ["The tunnel address"]=${values[8]:-none}
+    ["The bridge mapping"]=${values[9]:-none}
+    ["The VLAN tag of the host's port"]=${values[10]/\[\]/none}
+  )
+}
+
+# Set CHANGE if the fact $1 had another value than $2. An empty value is unknown.
+compare() {
+  [[ -n "$2" ]] || return 0
+  : "${EARLIER[$1]:=$2}"
+  if [[ "${EARLIER[$1]}" != "$2" ]]; then CHANGE="$1 has changed from ${EARLIER[$1]} to $2."; fi
+}
+
+# Set CHANGE if a port of a pod, or a management port, has stopped working although its representor exists.
+check_plugged_ports() {
+  local output line name number index mtu
+  local -A opened=() indexes=() mtus=() is_up=() names=()
+  output=$(vsctl --format=csv --data=bare --no-headings --columns=name,ofport \
+    find Interface 'external_ids:iface-id!=""') || return
+  while IFS=, read -r name number; do
+    if [[ -n "${name}" ]]; then opened[${name}]=${number:-0}; fi
+  done <<<"${output}"
+  output=$(ip -o link show) || return
+  while read -r line; do
+    [[ "${line}" =~ ^([0-9]+):\ ([^:@]+)[^\<]*\<([^\>]*)\>\ mtu\ ([0-9]+) ]] || continue
+    index=${BASH_REMATCH[1]} name=${BASH_REMATCH[2]}
+    names[${index}]=${name} indexes[${name}]=${index} mtus[${name}]=${BASH_REMATCH[4]}
+    if [[ ",${BASH_REMATCH[3]}," == *,UP,* ]]; then is_up[${name}]=yes; fi
+  done <<<"${output}"
+
+  for name in "${!opened[@]}" "${!PLUGGED[@]}"; do
+    index=${PLUGGED[${name}]:-} mtu=${PLUGGED[${name}]:-}
+    index=${index% *} mtu=${mtu#* }
+    if ((${opened[${name}]:-0} > 0)) && [[ -n "${is_up[${name}]:-}" && "${mtus[${name}]}" -ge "${mtu:-0}" ]]; then
+      PLUGGED[${name}]="${indexes[${name}]} ${mtu:-${mtus[${name}]}}"
+    elif [[ -z "${index}" ]]; then
+      continue # ovnkube is still plugging it in
+    elif [[ -z "${indexes[${name}]:-}" ]]; then
+      # If it is gone, the host is down, and a restart would not help.
+      if [[ -n "${names[${index}]:-}" ]]; then CHANGE="${name} has been renamed to ${names[${index}]}."; fi
+    elif [[ "${indexes[${name}]}" != "${index}" ]]; then
+      CHANGE="The driver has recreated ${name}."
+    elif [[ -n "${opened[${name}]:-}" ]]; then
+      CHANGE="${name} is down, has a smaller MTU than ${mtu}, or can't be opened."
+    elif [[ -n "${is_up[${name}]:-}" ]]; then
+      CHANGE="${name} has been removed from br-int."
+    else
+      # ovnkube sets the port of a deleted pod down (pkg/node/base_node_network_controller_dpu.go, delRepPort).
+      unset "PLUGGED[${name}]"
+    fi
+  done
+}
+
+# A reboot of the host recreates the representor of the management port under its original name. Up to 4.22, an ovnkube
+# that found it already renamed at its start only looks for ovn-k8s-mp0, and stays healthy without a management port
+# (ovn-kubernetes, pkg/node/managementport/port_dpu_linux.go, checkRepresentorPortHealth). A restart repairs that. While
+# the host is down, neither name exists and a restart would not help.
+check_management_port() {
+  local original
+  if ip link show dev ovn-k8s-mp0 &>/dev/null; then return 0; fi
+  original=$(ovs-vsctl --timeout=4 --if-exists get Interface ovn-k8s-mp0 external_ids:ovn-orig-mgmt-port-rep-name) ||
+    return 0
+  original=${original//\"/}
+  if [[ -z "${original}" ]] || ! ip link show dev "${original}" &>/dev/null; then return 0; fi
+  log "The host has recreated its virtual functions, and ovnkube has not renamed ${original} to ovn-k8s-mp0."
+  return 1
+}
+
+# Wait for the host's port, and record what ovnkube is about to read. ovnkube would exit without that port, and the
+# kubelet would then delay its next start by up to five minutes. The argument is the gateway interface, if known.
+prepare_switch() {
+  local turns=0 fact netdevs=("${SYS_NET}"/*)
+  # Without a card there is nothing to wait for, and ovnkube's own error is clearer.
+  find_port '^p[0-9]+$' "${netdevs[@]##*/}" >/dev/null || return 0
+  GATEWAY=${1:-$(gateway_setting interface)}
+  until read_switch; do
+    if ((turns++ % 150 == 0)); then log "Waiting for the host's port on ${GATEWAY}. See \`dpu-agent status\`."; fi
+    sleep "${RETRY_SECONDS}"
+  done
+  for fact in "${!READ[@]}"; do compare "${fact}" "${READ[${fact}]}"; done
+  # ovnkube sets the tag of a gateway VLAN, but never removes one.
+  if [[ -z "${GATEWAY_VLANID}$(gateway_setting vlan-id)" ]]; then vsctl --no-wait clear Port "${HOST_PORT}" tag; fi
+  log "ovnkube is starting." >"${NOT_READY}"
+  # shellcheck disable=SC2034 # used by lib.sh
+  NEEDS_RESTART=switch_has_changed
+}
+
+# Succeed if ovnkube has to restart. That takes two checks in a row, because it makes its own changes in several steps.
+switch_has_changed() {
+  local fact message suspected=${SUSPECTED}
+  CHANGE="" SUSPECTED=""
+  if [[ -z "${HAS_STARTED}" ]] && bash "${HERE}/probe.sh" ovnkube-alive &>/dev/null; then HAS_STARTED=yes; fi
+  if ! read_switch || ! check_plugged_ports; then
+    log "The host's port on ${BRIDGE} does not work, or can't be read. See \`dpu-agent status\`." >"${NOT_READY}"
+    return 1
+  fi
+  for fact in "${!READ[@]}"; do compare "${fact}" "${READ[${fact}]}"; done
+  if [[ -n "${HAS_STARTED}" ]]; then
+    for fact in "${!WRITTEN[@]}"; do compare "${fact}" "${WRITTEN[${fact}]}"; done
+    message=$(check_management_port) || CHANGE=${message#* }
+  fi
+  if [[ -z "${CHANGE}" ]]; then
+    if [[ -n "${HAS_STARTED}" ]]; then rm -f "${NOT_READY}"; fi
+    return 1
+  fi
+  SUSPECTED=yes
+  [[ -n "${suspected}" ]] || return 1
+  log "${CHANGE}" >"${NOT_READY}"
+  has_virtual_functions || return 1
+  log "${CHANGE} Restarting the container, because ovnkube handles that only at its start."
+}
+
+# ovnkube can't start without the representor of its management port, which is gone while the host is down.
+has_virtual_functions() {
+  local netdevs=("${SYS_NET}"/*)
+  find_port 'pf[0-9]+vf[0-9]+$' "${netdevs[@]##*/}" >/dev/null
+}

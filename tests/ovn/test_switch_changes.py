@@ -1,0 +1,108 @@
+"""Which changes to the DPU's switch restart ovnkube. `tests/dpu/test_traffic.py` checks that the packets then pass."""
+
+import pytest
+
+from tests.ovn.dpu import KUBELET_IP
+from tools.programs.waiting import eventually
+
+PORT_NAMES = {"p0": "p0", "pf0hpf": "c1pf0", "pf0vf1": "c1pf0vf1"}
+PLUG = "ovs-vsctl add-port br-int pf0vf1 -- set Interface pf0vf1 external_ids:iface-id=web"
+CHANGES = {
+    "ovs-vsctl set Interface pf0hpf ofport_request=9": "number of the host's port has changed from 60000 to 9.",
+    "ovs-vsctl set Port pf0hpf tag=7": "The VLAN tag of the host's port has changed from none to 7.",
+    "ovs-vsctl set Bridge br-ex external_ids:dpu-host-mac=new": "The host's MAC address has changed from old to new.",
+    "ovs-vsctl remove Open_vSwitch . external_ids ovn-bridge-mappings": "from physnet:br-ex to none.",
+    "ovs-vsctl del-port pf0vf1": "pf0vf1 has been removed from br-int.",
+    "ip link set pf0vf1 mtu 1280": "pf0vf1 is down, has a smaller MTU than 1400",
+    "ip link set pf0vf1 down name other": "pf0vf1 has been renamed to other.",
+    "ip link del pf0vf1; ip link add pf0vf1 type veth": "The driver has recreated pf0vf1.",
+}
+ADD_HOST = "ovs-vsctl add-port br-ex pf0hpf -- set Interface pf0hpf ofport_request=60000"
+
+
+class Switch:
+    """A DPU whose card is a folder in place of /sys/class/net, and its ovnkube container."""
+
+    def __init__(self, zone):
+        self.ovnkube, self._dpu = zone["ovnkube-controller"], zone.dpu
+        self.net = zone.dpu.machine.path("/var/lib/ovn-ic/etc/net")
+        for name in PORT_NAMES:
+            self.add_netdev(name)
+        self.ovnkube.env["SYS_NET"] = "/etc/ovn/net"
+        zone.pod.put("tenant-kubeconfig", "config", "users: []")
+        zone.start("nbdb", "sbdb", "ovn-controller")
+        self.sh(f"""ip addr add {KUBELET_IP}/32 dev lo; ip link add pf0vf1 up mtu 1400 type veth; {ADD_HOST}; {PLUG}
+            ovs-vsctl set Bridge br-ex external_ids:dpu-host-mac=old
+            ovs-vsctl set Open_vSwitch . external_ids:ovn-bridge-mappings=physnet:br-ex""")
+
+    def add_netdev(self, name):
+        (self.net / name).mkdir(parents=True, exist_ok=True)
+        (self.net / name / "phys_port_name").write_text(f"{PORT_NAMES[name]}\n")
+
+    def sh(self, script):
+        return self._dpu.ovs.check_output("bash", "-ec", script)
+
+    def wait_for_probe(self, text=""):
+        """Wait until the readiness probe succeeds or, with a text, fails with that message."""
+
+        def matches():
+            outcome = self.ovnkube.probe()
+            return outcome.ok != bool(text) and text in outcome.output
+
+        eventually(matches, f"the probe's result {text!r}", on_timeout=self.ovnkube.output)
+
+    def interrupt_host_port(self):
+        """Remove the host's port for a while. The pod is ready again only after a check that found no change."""
+        self.sh("ovs-vsctl del-port pf0hpf")
+        self.wait_for_probe("does not work")
+        self.sh(ADD_HOST)
+        self.wait_for_probe()
+
+
+@pytest.fixture
+def switch(zone):
+    made = Switch(zone)
+    made.ovnkube.start()
+    made.wait_for_probe()
+    return made
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_change_restarts_ovnkube(switch, change):
+    switch.sh(change)
+    assert switch.ovnkube.wait_for_exit() == 0
+    assert CHANGES[change] in switch.ovnkube.output()
+
+
+def test_ordinary_work_restarts_nothing(switch):
+    for work in (
+        "ovs-vsctl set Open_vSwitch . external_ids:ovn-bridge-mappings='\"storage:br-1,physnet:br-ex\"'",
+        "ovs-vsctl remove Bridge br-ex external_ids dpu-host-mac",
+        "ovs-vsctl del-port pf0hpf; ip link set pf0vf1 down; ovs-vsctl del-port pf0vf1; " + ADD_HOST,
+        f"{PLUG}; ip link set pf0vf1 mtu 1300 up",
+        "ip link del pf0vf1",
+    ):
+        switch.sh(work)
+        switch.interrupt_host_port()
+
+
+def test_restart_waits_while_the_host_is_down(switch):
+    (switch.net / "pf0vf1/phys_port_name").unlink()
+    switch.sh("ovs-vsctl set Interface pf0hpf ofport_request=9")
+    switch.wait_for_probe("has changed from 60000 to 9")
+    assert switch.ovnkube.probe("livenessProbe").ok
+    switch.add_netdev("pf0vf1")
+    assert switch.ovnkube.wait_for_exit() == 0
+
+
+def test_start_waits_for_the_host_port_and_removes_its_tag(zone):
+    switch = Switch(zone)
+    switch.sh("ovs-vsctl del-port pf0hpf")
+    switch.ovnkube.start()
+    eventually(
+        lambda: switch.ovnkube.has_logged("Waiting for the host's port on br-ex"), on_timeout=switch.ovnkube.output
+    )
+    assert not switch.ovnkube.has_logged("Starting ovnkube")
+    switch.sh(f"{ADD_HOST} -- set Port pf0hpf tag=7")
+    switch.wait_for_probe()
+    assert switch.sh("ovs-vsctl get Port pf0hpf tag") == "[]"
