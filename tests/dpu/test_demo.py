@@ -1,4 +1,4 @@
-"""`make demo DPU=vm` end to end: from an OVNKubeConfig to a DPU that reports Ready."""
+"""`make demo DPU=vm` end to end: from an OVNKubeConfig to a host whose packets pass its DPU."""
 
 import os
 import re
@@ -23,5 +23,6 @@ def test_demo_configures_the_virtual_dpu():
     )  # fmt: skip
     assert done.returncode == 0, done.stdout + done.stderr
     assert "reports Ready: switchdev mode, hardware offload, c1pf0hpf in br-ex" in done.stdout
+    assert "the ping passes the same flows" in done.stdout
     rows = dict(re.findall(r"^  (\w+) +(True|False|Unknown) ", done.stdout, re.MULTILINE))
     assert (rows["MachineConfigApplied"], rows["HostsConfigured"], rows["Degraded"]) == ("True", "True", "False")

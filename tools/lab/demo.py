@@ -128,6 +128,7 @@ def _run_demo(lab: Lab, stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
     start_operator(stage, steps, hooks)
     _hand_over(lab, steps)
     _run_pod(lab, steps)
+    hooks.serving(lab, steps)
     for kind, status in WANTED.items():
         wait(stage, steps, kind, status)
     _show(lab, stage.resource(SPACE), hooks.note)

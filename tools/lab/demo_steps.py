@@ -77,6 +77,9 @@ class DemoHooks:
         wait(stage, steps, "HostsConfigured")
         steps.say(f"HostsConfigured: {len(self.dpus)} of {len(self.dpus)} DPUs, as their agents report")
 
+    def serving(self, lab: Lab, steps: Steps) -> None:
+        """Called when the DPUs serve their hosts."""
+
 
 def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
     """Follow docs/install.md until the DPUs are configured and their hosts can be handed over."""

@@ -13,7 +13,9 @@ from tools.images.registry_server import digest_of, plain_registry
 from tools.lab.demo_steps import DemoHooks, Steps, report_ready, wait
 from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage
+from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
+from tools.virtual_dpu import dpu
 from tools.virtual_dpu.member import Member
 from tools.virtual_dpu.qemu.vm import DpuVm
 
@@ -41,18 +43,49 @@ class VirtualDpu(DemoHooks):
 
     def applied(self, lab: Lab, stage: Stage, steps: Steps) -> None:
         """Wait for the real agent's report, then write simulated reports for the other two DPUs."""
-
-        def ready() -> bool:
-            notes = lab.infra.admin.get("v1/Node", NODE)["metadata"]["annotations"]
-            report = node_report.parse(notes)
-            return report is not None and report.state is State.READY
-
         with steps.waiting(f"{NODE} pulls its agent from a registry and configures itself"):
-            eventually(ready, f"{NODE} to report Ready", timeout=TIMEOUT, every=0.5)
+            _wait_for_report(lab, ready=True)
         steps.say(f"the agent on {NODE} reports Ready: switchdev mode, hardware offload, c1pf0hpf in br-ex")
         report_ready(lab, stage, DPUS[1:])
         wait(stage, steps, "HostsConfigured", timeout=TIMEOUT)
         steps.say(f"HostsConfigured: {len(DPUS)} of {len(DPUS)} DPUs, two of which are played")
+
+    def serving(self, lab: Lab, steps: Steps) -> None:
+        """Send the host's packets through flows like ovnkube's, before and after the driver recreates its port."""
+        vm = self._member.vm
+        with steps.waiting("sending the host's ping"):
+            number = dpu.install_gateway_flows(vm)
+            _expect_ping(vm, passes=True)
+        steps.say(f"the host's ping passes {NODE}, through flows like ovnkube's that name its port by number {number}")
+        with steps.waiting(f"removing {dpu.HOST_PORT}"):
+            vm.knob(0, "host_pf", 0)
+            report = _wait_for_report(lab, ready=False)
+            _expect_ping(vm, passes=False)
+        steps.say(f"the driver removes the host's representor: the ping fails, and {NODE} reports {report.state}")
+        with steps.waiting(f"waiting for the agent to restore {dpu.HOST_PORT}"):
+            vm.sh("ip netns del host")
+            vm.knob(0, "host_pf", 1)
+            vm.host_side()
+            _wait_for_report(lab, ready=True)
+            _expect_ping(vm, passes=True)
+            restored = vm.sh(f"ovs-vsctl get interface {dpu.HOST_PORT} ofport").strip()
+        steps.say(f"the representor returns as port {restored}: the ping passes the same flows, and {NODE} is Ready")
+
+
+def _wait_for_report(lab: Lab, *, ready: bool) -> node_report.NodeReport:
+    def reported() -> node_report.NodeReport | None:
+        report = node_report.parse(lab.infra.admin.get("v1/Node", NODE)["metadata"]["annotations"])
+        return report if report and (report.state is State.READY) == ready else None
+
+    return eventually(reported, f"{NODE} to report {'Ready' if ready else 'a fault'}", timeout=TIMEOUT, every=0.5)
+
+
+def _expect_ping(vm: DpuVm, *, passes: bool) -> None:
+    if dpu.host_reaches_wire(vm, seconds=60 if passes else 2) != passes:
+        raise LabError(
+            f"The host's ping {'fails' if passes else 'passes'} unexpectedly.",
+            f"The bridge has these flows:\n{vm.sh('ovs-ofctl dump-flows br-ex')}",
+        )
 
 
 @contextlib.contextmanager

@@ -215,10 +215,10 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: A port in the bond of a DPU has no link.
+        summary: The bond of a DPU has lost a port.
         description: |
-          Port {{ $labels.port }} of DPU {{ $labels.dpu }} of {{ $labels.resource }} has no link, so its host depends on
-          the bond's other port alone. Check the cable, the transceiver and the switch port.
+          Port {{ $labels.port }} of DPU {{ $labels.dpu }} of {{ $labels.resource }} has no link, has left the bond or
+          lacks its LACP partner, so the host's uplink has no redundancy. `dpu-agent status` on the DPU shows the cause.
         runbook: docs/metrics.md#the-card
     - alert: DPUCardUnhealthy
       expr: |
