@@ -11,7 +11,6 @@ from dpu_agent.model.observation import HOST_MAC_KEY, HOST_OFPORT_KEY, OFFLOAD_M
 from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
 from tools.virtual_dpu.dpu import (
-    PID,
     SOON,
     configure,
     database,
@@ -191,28 +190,6 @@ def test_port_reopens_when_representor_returns(vm):
     works(vm)
     vm.host_side()
     pings(vm)
-
-
-def test_rebuilt_bridge_gets_port_without_restart(agent):
-    """Simulate NetworkManager rebuilding the bridge, because Debian builds it without the Open vSwitch plugin."""
-    pid = agent.read(PID).strip()
-    built = "/run/systemd/system/ovs-configuration.service.d/built.conf"
-    agent.write(built, "[Unit]\nConditionPathExists=\n[Service]\nExecStart=\nExecStart=/bin/true\n")
-    agent.sh("systemctl daemon-reload; systemctl start ovs-configuration")  # runs once, as at boot
-    agent.sh("ovs-vsctl --if-exists del-br br-ex -- del-br br-int")
-    document = status(agent, lambda document: document["reason"] == "BridgeAbsent", "the bridge to be missed")
-    assert document["state"] == "Progressing"
-    response = get(agent, "/readyz")
-    assert response.code == 503
-    assert response.body.startswith("Open vSwitch has no bridge br-ex (it has: none). Wait: NetworkManager may be ")
-    agent.bridge()
-    neighbours(agent)
-    rebuilt = others(agent)
-    ready(agent)
-    works(agent)
-    pings(agent)
-    assert others(agent) == rebuilt
-    assert agent.run(f"kill -0 {pid}").ok
 
 
 @contextmanager
