@@ -6,11 +6,12 @@ from tests.ovn.dpu import KUBELET_IP
 from tools.programs.waiting import eventually
 
 PORT_NAMES = {"p0": "p0", "pf0hpf": "c1pf0", "pf0vf1": "c1pf0vf1"}
+HOST_MAC = "02:00:00:00:01:31"
 PLUG = "ovs-vsctl add-port br-int pf0vf1 -- set Interface pf0vf1 external_ids:iface-id=web"
 CHANGES = {
     "ovs-vsctl set Interface pf0hpf ofport_request=9": "number of the host's port has changed from 60000 to 9.",
     "ovs-vsctl set Port pf0hpf tag=7": "The VLAN tag of the host's port has changed from none to 7.",
-    "ovs-vsctl set Bridge br-ex external_ids:dpu-host-mac=new": "The host's MAC address has changed from old to new.",
+    "ovs-vsctl set Bridge br-ex external_ids:dpu-host-mac=new": f"address has changed from {HOST_MAC} to new.",
     "ovs-vsctl remove Open_vSwitch . external_ids ovn-bridge-mappings": "from physnet:br-ex to none.",
     "ovs-vsctl del-port pf0vf1": "pf0vf1 has been removed from br-int.",
     "ip link set pf0vf1 mtu 1280": "pf0vf1 is down, has a smaller MTU than 1400",
@@ -32,7 +33,7 @@ class Switch:
         zone.pod.put("tenant-kubeconfig", "config", "users: []")
         zone.start("nbdb", "sbdb", "ovn-controller")
         self.sh(f"""ip addr add {KUBELET_IP}/32 dev lo; ip link add pf0vf1 up mtu 1400 type veth; {ADD_HOST}; {PLUG}
-            ovs-vsctl set Bridge br-ex external_ids:dpu-host-mac=old
+            ovs-vsctl set Bridge br-ex external_ids:dpu-host-mac={HOST_MAC}
             ovs-vsctl set Open_vSwitch . external_ids:ovn-bridge-mappings=physnet:br-ex""")
 
     def add_netdev(self, name):
@@ -84,6 +85,18 @@ def test_ordinary_work_restarts_nothing(switch):
     ):
         switch.sh(work)
         switch.interrupt_host_port()
+
+
+def test_host_mac_stays_pinned_to_its_port(switch):
+    def static_entries():
+        rows = (line.split() for line in switch.sh("ovs-appctl fdb/show br-ex").splitlines())
+        return {mac: port for port, _, mac, age in rows if age == "static"}
+
+    own, host = switch.sh("ovs-vsctl get Interface br-ex mac_in_use").strip('"'), HOST_MAC
+    switch.sh(f"for mac in {own} {host}; do ovs-appctl fdb/add br-ex br-ex 0 $mac; done")
+    eventually(lambda: static_entries() == {own: "LOCAL", host: "60000"}, on_timeout=static_entries)
+    switch.interrupt_host_port()
+    assert static_entries() == {own: "LOCAL", host: "60000"}
 
 
 def test_restart_waits_while_the_host_is_down(switch):

@@ -15,6 +15,8 @@ NOT_READY=${WAITING%/*}/ovnkube-not-ready
 declare -A READ=() WRITTEN=() EARLIER=()
 # By name: the ifindex and MTU of each port that ovnkube has plugged into br-int.
 declare -A PLUGGED=()
+# The VLAN and MAC address of the host's static entry in the bridge.
+HOST_ENTRY=()
 HAS_STARTED="" SUSPECTED=""
 
 vsctl() {
@@ -39,7 +41,7 @@ find_port() {
   return 1
 }
 
-# Set BRIDGE, HOST_PORT, READ and WRITTEN. Fails unless Open vSwitch responds and the host's port works.
+# Set BRIDGE, HOST_PORT, HOST_NUMBER, HOST_MAC, READ and WRITTEN. Fails unless the host's port is known to work.
 read_switch() {
   local output values next_hop
   BRIDGE=$(vsctl port-to-br "${GATEWAY}") || BRIDGE=${GATEWAY}
@@ -53,12 +55,13 @@ read_switch() {
     external_ids:ovn-remote external_ids:ovn-encap-type external_ids:ovn-encap-ip external_ids:ovn-bridge-mappings \
     -- get Port "${HOST_PORT}" tag) || return
   mapfile -t values <<<"${output//\"/}"
-  [[ "${values[0]}" =~ ^[1-9] ]] || return
+  HOST_NUMBER=${values[0]} HOST_MAC=${values[2]}
+  [[ "${HOST_NUMBER}" =~ ^[1-9] ]] || return
   read -r _ _ next_hop _ < <(ip -4 route show default dev "${BRIDGE}" 2>/dev/null) || true
   READ=(
-    ["The OpenFlow number of the host's port"]=${values[0]}
+    ["The OpenFlow number of the host's port"]=${HOST_NUMBER}
     ["The UUID of the bridge"]=${values[1]}
-    ["The host's MAC address"]=${values[2]}
+    ["The host's MAC address"]=${HOST_MAC}
     ["The setting hw-offload"]=${values[3]:-false}
     ["The default gateway"]=${next_hop}
   )
@@ -122,6 +125,28 @@ check_plugged_ports() {
   done
 }
 
+# The host and OVN's router share a MAC address, so ovnkube pins it to a port for plain switching. OVN-Kubernetes 1.1 to
+# 1.3 choose the bridge's own port, and no ARP reply then reaches the host (pkg/node/gateway.go, fixed by 7fd7daf49).
+# Move that entry to the host's port. Also restore it, since Open vSwitch forgets it with the port and at a restart.
+pin_host_mac() {
+  local table own port vlan mac age is_pinned=""
+  table=$(ovs-appctl --timeout=4 fdb/show "${BRIDGE}" 2>/dev/null) || return 0
+  own=$(vsctl get Interface "${BRIDGE}" mac_in_use) || return 0
+  while read -r port vlan mac age; do
+    [[ "${age}" == static && "${own}" != *"${mac}"* && "${mac}" == "${HOST_MAC:-${mac}}" ]] || continue
+    if [[ "${port}" == LOCAL ]]; then
+      HOST_ENTRY=("${vlan}" "${mac}") is_pinned=""
+      break
+    elif [[ "${port}" == "${HOST_NUMBER}" ]]; then
+      HOST_ENTRY=("${vlan}" "${mac}") is_pinned=yes
+    fi
+  done <<<"${table}"
+  if ((${#HOST_ENTRY[@]})) && [[ -z "${is_pinned}" ]]; then
+    log "Pinning the host's MAC address ${HOST_ENTRY[1]} to ${HOST_PORT}."
+    ovs-appctl --timeout=4 fdb/add "${BRIDGE}" "${HOST_PORT}" "${HOST_ENTRY[@]}" >/dev/null || true
+  fi
+}
+
 # A reboot of the host recreates the representor of the management port under its original name. Up to 4.22, an ovnkube
 # that found it already renamed at its start only looks for ovn-k8s-mp0, and stays healthy without a management port
 # (ovn-kubernetes, pkg/node/managementport/port_dpu_linux.go, checkRepresentorPortHealth). A restart repairs that. While
@@ -165,6 +190,7 @@ switch_has_changed() {
     log "The host's port on ${BRIDGE} does not work, or can't be read. See \`dpu-agent status\`." >"${NOT_READY}"
     return 1
   fi
+  pin_host_mac
   for fact in "${!READ[@]}"; do compare "${fact}" "${READ[${fact}]}"; done
   if [[ -n "${HAS_STARTED}" ]]; then
     for fact in "${!WRITTEN[@]}"; do compare "${fact}" "${WRITTEN[${fact}]}"; done
