@@ -3,6 +3,7 @@
 The builds run one after the other, because they share apt's package lists.
 """
 
+from tests.dpu.matrix.tenants import StandInTenant
 from tests.nodes.images import Images
 from tools.images import archives, debian
 from tools.images.recipe import AGENT
@@ -15,3 +16,4 @@ if __name__ == "__main__":
     archives.second_archive(AGENT)
     debian.context_for_a_dpu()
     build.parts()
+    StandInTenant.build_disk()
