@@ -2,27 +2,49 @@
 
 import asyncio
 import base64
+import contextlib
 import datetime as dt
+import logging
 import os
 import socket
+import subprocess
+import sys
 from email.utils import format_datetime
+from unittest.mock import Mock
 
 import pytest
+import yaml
 
+from dpu_agent.paths import Paths
 from dpu_agent.report import tenant_api
-from dpu_agent.report.tenant_api import TenantApiWatch
+from dpu_agent.report.tenant_api import NotCheckedError, TenantApiWatch
 from tests.wire.conftest import TOKEN
 from tests.wire.server import hang
 from tools.lab.cluster.kubeconfig import Access
 from tools.programs.waiting import until
 
 BEHIND = dt.timedelta(minutes=5)
+KUBELET = """
+import os, subprocess, sys
+root, source, volume = sys.argv[1:]
+subprocess.run(["mount", "-t", "tmpfs", "tmpfs", volume], check=True)
+subprocess.run(["cp", "-a", f"{source}/.", volume], check=True)
+os.chroot(root)
+print("mounted", flush=True)
+sys.stdin.read()
+"""
+
+
+def mount_point(root, pod="one", volume="tenant-kubeconfig"):
+    folder = root / "var/lib/kubelet/pods" / pod / "volumes/kubernetes.io~secret" / volume
+    folder.mkdir(parents=True)
+    return folder
 
 
 def mounted(root, pod, volume, **files):
     """Write a pod's Secret volume as the kubelet mounts it, with two levels of symlinks."""
-    folder = root / "var/lib/kubelet/pods" / pod / "volumes/kubernetes.io~secret" / volume
-    (folder / "..2026").mkdir(parents=True)
+    folder = mount_point(root, pod, volume)
+    (folder / "..2026").mkdir()
     (folder / "..data").symlink_to("..2026")
     for name, text in files.items():
         file = name.replace("_", ".")
@@ -36,7 +58,24 @@ def kubeconfig(server, authority):
 
 
 async def probe_tenant(root):
-    return await asyncio.to_thread(tenant_api.check, root)
+    return await asyncio.to_thread(tenant_api.check, Paths(root, sys=root / "sys"))
+
+
+@contextlib.contextmanager
+def encapsulated_kubelet(root, source):
+    """Run a process that mounts a volume with the files of `source` in its own mount namespace. Yield its pid."""
+    own = [] if os.geteuid() == 0 else ["--map-root-user"]
+    command = ["unshare", "--mount", *own, sys.executable, "-c", KUBELET, root, source, volume := mount_point(root)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout.readline() == "mounted\n"
+        assert list(volume.iterdir()) == []
+        yield process.pid
+
+
+def put_in_unit(root, unit, *pids, cgroups="fs/cgroup"):
+    folder = root / "sys" / cgroups / "system.slice" / unit
+    folder.mkdir(parents=True)
+    (folder / "cgroup.procs").write_text("".join(f"{pid}\n" for pid in pids))
 
 
 async def version(exchange):
@@ -115,9 +154,64 @@ async def test_timeout_is_reported(server, root, monkeypatch):
 async def test_no_request_without_a_tenant_kubeconfig(server, tmp_path):
     assert await probe_tenant(tmp_path) is None
     mounted(tmp_path, "one", "something-else", config="x")
-    mounted(tmp_path, "two", "tenant-kubeconfig", config="no kubeconfig")
     assert await probe_tenant(tmp_path) is None
     assert server.requests == []
+
+
+async def test_invalid_kubeconfig_is_not_checked(tmp_path):
+    mounted(tmp_path, "one", "tenant-kubeconfig", config=f"token: {TOKEN}: [")
+    with pytest.raises(NotCheckedError, match="is not valid") as raised:
+        await probe_tenant(tmp_path)
+    assert TOKEN not in str(raised.value)
+
+
+async def test_server_behind_a_proxy_is_not_checked(server, certificates, tmp_path):
+    config = yaml.safe_load(kubeconfig(f"https://localhost:{server.port}", certificates.authority.cert))
+    config["clusters"][0]["cluster"]["proxy-url"] = f"http://localhost:{server.port}"
+    mounted(tmp_path, "one", "tenant-kubeconfig", config=yaml.safe_dump(config))
+    with pytest.raises(NotCheckedError, match="proxy-url"):
+        await probe_tenant(tmp_path)
+    assert server.accepted == 0
+
+
+async def test_unreadable_file_is_named(tmp_path):
+    mounted(tmp_path, "one", "tenant-bootstrap", server="https://localhost:1")
+    with pytest.raises(NotCheckedError, match=r"tenant-bootstrap/ca\.crt cannot be read: No such file"):
+        await probe_tenant(tmp_path)
+
+
+@pytest.mark.parametrize("cgroups", ["fs/cgroup", "fs/cgroup/systemd"], ids=["cgroups v2", "cgroups v1"])
+async def test_kubeconfig_is_read_in_the_kubelets_mount_namespace(server, certificates, tmp_path, cgroups):
+    server.on_list.append(version)
+    config = kubeconfig(f"https://localhost:{server.port}", certificates.authority.cert)
+    source, root = mounted(tmp_path, "one", "tenant-kubeconfig", config=config), tmp_path / "machine"
+    with encapsulated_kubelet(root, source) as pid:
+        exited, outside = 2**22 + 1, os.getpid()  # no pid is greater than 2**22
+        put_in_unit(root, "kubelet.service", exited, outside, pid, cgroups=cgroups)
+        found = await probe_tenant(root)
+    assert found is not None
+    assert (found.problem, bool(found.clock_offset)) == ("", True)
+
+
+async def test_mounts_of_other_units_are_not_read(tmp_path):
+    source, root = mounted(tmp_path, "one", "tenant-kubeconfig", config="x"), tmp_path / "machine"
+    with encapsulated_kubelet(root, source) as pid:
+        put_in_unit(root, "other.service", pid)
+        with pytest.raises(NotCheckedError, match="tenant-kubeconfig is empty"):
+            await probe_tenant(root)
+
+
+async def test_reason_for_no_check_is_logged_once(tmp_path, caplog, monkeypatch):
+    caplog.set_level(logging.INFO)
+    mount_point(tmp_path)
+    monkeypatch.setattr(tenant_api, "check", check := Mock(wraps=tenant_api.check))
+    watch = TenantApiWatch(tmp_path, first=0, retry_period=0.01)
+    watch.start()
+    await until(lambda: check.call_count > 2)
+    watch.stop()
+    (message,) = caplog.messages
+    assert message.startswith("The tenant's API server is not checked. The volume /var/lib/kubelet/pods/one/")
+    assert watch.newest is None
 
 
 async def test_newest_pods_kubeconfig_is_used(server, root):
@@ -148,6 +242,6 @@ def test_base64_with_line_breaks_is_accepted(tmp_path, certificates):
     plain = base64.b64encode(certificates.authority.cert.encode()).decode()
     assert plain in text
     mounted(tmp_path, "one", "tenant-kubeconfig", config=text.replace(plain, plain[:76] + "\\n" + plain[76:]))
-    found = tenant_api.check(tmp_path)
+    found = tenant_api.check(Paths(tmp_path))
     assert found is not None
     assert "localhost:1 cannot be used" in found.problem

@@ -5,6 +5,7 @@ such failures; it just waits or restarts. So the agent requests /version itself,
 """
 
 import binascii
+import contextlib
 import datetime as dt
 import logging
 import ssl
@@ -13,6 +14,7 @@ from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 
+from dpu_agent.paths import Paths, below
 from dpu_agent.report import https
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT, current_context, read_document, text_of
@@ -20,10 +22,13 @@ from dpu_shared.tls import client_context
 
 logger = logging.getLogger(__name__)
 
-_PODS = "var/lib/kubelet/pods"
+_PODS = "/var/lib/kubelet/pods"
 _VOLUMES = "volumes/kubernetes.io~secret"
 _TENANT, _BOOTSTRAP = "tenant-kubeconfig", "tenant-bootstrap"
 """Volumes of the operator's DaemonSet. The second replaces the first if the tenant uses node identity."""
+_KUBELET_PROCESSES = "system.slice/kubelet.service/cgroup.procs"
+_CGROUP_ROOTS = ("fs/cgroup", "fs/cgroup/systemd")
+"""Below /sys, for cgroups v2 and v1."""
 TIMEOUT = 10.0
 """Seconds for one request, excluding DNS resolution."""
 PERIOD = 600.0
@@ -32,6 +37,10 @@ FIRST = 15.0
 """Seconds before the first check, which leaves the CPU to other services at boot."""
 RETRY_PERIOD = 60.0
 """Seconds between checks while the server is unreachable, or there is no ovnkube pod yet."""
+
+
+class NotCheckedError(UserError):
+    """The pod's kubeconfig is unavailable or unsuitable, so nothing is known about the tenant's API server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,8 +68,8 @@ class TenantApiWatch:
         self, root: Path, *, first: float = FIRST, period: float = PERIOD, retry_period: float = RETRY_PERIOD
     ) -> None:
         self.newest: TenantApi | None = None
-        """None before the first check, or if no pod on this DPU needs the tenant's API server."""
-        self._root = root
+        """None before the first check, if no pod on this DPU needs the server, or if it can't be checked."""
+        self._paths = Paths(root)
         self._first = first
         self._period = period
         self._retry_period = retry_period
@@ -76,28 +85,44 @@ class TenantApiWatch:
 
     def _work(self) -> None:
         self._stopped.wait(self._first)
+        logged = ""
         while not self._stopped.is_set():
+            found, reason = None, ""
             try:
-                found = check(self._root)
+                found = check(self._paths)
+            except NotCheckedError as error:
+                # Only logged: the operator takes a problem on the Node as evidence that the server is unusable.
+                reason = f"{error.message} {error.hint}"
             except Exception:
                 logger.exception(
                     "Checking the tenant's API server failed. Please report this bug; the agent will retry."
                 )
-                found = None
+            if reason and reason != logged:
+                logger.info("The tenant's API server is not checked. %s", reason)
+            logged = reason
             if found and found.problem and (self.newest is None or found.problem != self.newest.problem):
                 logger.warning("The tenant's API server can't be used from this DPU. %s", found.problem)
             self.newest = found
             self._stopped.wait(self._period if found and not found.problem else self._retry_period)
 
 
-def check(root: Path) -> TenantApi | None:
-    """Check the server once. Return None if the tenant's ovnkube has no pod on this machine."""
+def check(paths: Paths) -> TenantApi | None:
+    """Check the server once. Return None if the tenant's ovnkube has no pod on this machine.
+
+    Raises:
+        NotCheckedError: there is a pod, but its kubeconfig can't be read or does not allow the check.
+
+    """
     try:
-        server = _server(root)
-    except (UserError, OSError, ValueError):  # the operator's conditions report an invalid kubeconfig
-        return None
-    if server is None:
-        return None
+        volume = _newest_volume(paths.root)
+        if volume is None:
+            return None
+        server = _server(_find_mount(paths, volume))
+    except OSError as error:
+        raise NotCheckedError(
+            f"{error.filename or 'The kubeconfig of ovnkube-node'} cannot be read: {error.strerror}.",
+            "If this persists, check that the agent runs as root, in the machine's PID namespace.",
+        ) from None
     try:
         response = https.ApiClient(timeout=TIMEOUT).request(server, "GET", "/version", {"Accept": "application/json"})
     except https.FAILURES as error:
@@ -105,28 +130,60 @@ def check(root: Path) -> TenantApi | None:
     return TenantApi(clock_offset=_offset(response.headers.get("date", "")))
 
 
-def _server(root: Path) -> https.Server | None:
-    """Return the server from the kubeconfig that the kubelet mounted for the pod. Its credentials are not used."""
-    mounted = sorted(
-        (root / _PODS).glob(f"*/{_VOLUMES}/tenant-*"), key=lambda folder: folder.stat().st_mtime, reverse=True
+def _newest_volume(root: Path) -> str | None:
+    """Return the path on the machine of the newest pod's volume with the tenant's kubeconfig."""
+    pods = below(root, _PODS)
+    folders = [each for each in pods.glob(f"*/{_VOLUMES}/tenant-*") if each.name in (_TENANT, _BOOTSTRAP)]
+    if not folders:
+        return None
+    return f"{_PODS}/{max(folders, key=lambda folder: folder.stat().st_mtime).relative_to(pods)}"
+
+
+def _find_mount(paths: Paths, volume: str) -> Path:
+    """Return a path at which the files of a Secret volume are visible.
+
+    The volume is a tmpfs. If the kubelet has its own mount namespace, the machine sees only the empty mount point, and
+    the files are below the kubelet's root in /proc. OpenShift offers that as `kubens.service` (machine-config-operator,
+    templates/common/_base/units/kubens.service.yaml).
+    """
+    for root in (paths.root, *_kubelet_roots(paths)):
+        folder = below(root, volume)
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the process has exited
+            if any(folder.iterdir()):
+                return folder
+    raise NotCheckedError(
+        f"The volume {volume} is empty, and no process of kubelet.service has it mounted.",
+        "That is expected until the kubelet starts the pod; see journalctl -u kubelet if this persists.",
     )
-    folder = next((each for each in mounted if each.name in (_TENANT, _BOOTSTRAP)), None)
-    if folder is None:
-        return None
-    if folder.name == _BOOTSTRAP:
-        return _at(_text(folder / "server").strip(), _text(folder / "ca.crt"))
-    cluster = current_context(read_document(_text(folder / "config").encode())).cluster
-    if text_of(cluster, "proxy-url"):
-        return None  # a direct request would prove nothing about the path through the proxy
-    authority = binascii.a2b_base64(text_of(cluster, "certificate-authority-data")).decode()
-    return _at(text_of(cluster, "server"), authority, text_of(cluster, "tls-server-name"))
 
 
-def _at(url: str, authority: str, name: str = "") -> https.Server | None:
+def _kubelet_roots(paths: Paths) -> list[Path]:
+    """Return the root of each process of the kubelet's unit. Any pod could give a process the kubelet's name."""
+    for cgroups in _CGROUP_ROOTS:
+        with contextlib.suppress(FileNotFoundError):
+            return [paths.proc / pid / "root" for pid in _text(paths.sys / cgroups / _KUBELET_PROCESSES).split()]
+    return []
+
+
+def _server(folder: Path) -> https.Server:
+    """Return the server from the kubeconfig in a mounted volume. Its credentials are not used."""
     try:
-        return https.parse_server(url, client_context(authority), name)
-    except (ssl.SSLError, ValueError):
-        return None
+        if folder.name == _BOOTSTRAP:
+            url, authority, name, proxy = _text(folder / "server").strip(), _text(folder / "ca.crt"), "", ""
+        else:
+            cluster = current_context(read_document(_text(folder / "config").encode())).cluster
+            url, name, proxy = (text_of(cluster, key) for key in ("server", "tls-server-name", "proxy-url"))
+            authority = binascii.a2b_base64(text_of(cluster, "certificate-authority-data")).decode()
+        server = https.parse_server(url, client_context(authority), name)
+    except (UserError, ssl.SSLError, ValueError):
+        server = None
+    if server is None:
+        raise NotCheckedError("The kubeconfig of ovnkube-node is not valid.", "See the OVNKubeConfig's conditions.")
+    if proxy:
+        raise NotCheckedError(
+            "The kubeconfig of ovnkube-node has a proxy-url.", "A direct request would prove nothing about that path."
+        )
+    return server
 
 
 def _text(path: Path) -> str:
