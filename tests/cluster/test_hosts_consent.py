@@ -107,7 +107,6 @@ DENIED = {
     "an OS image": node(annotations={f"{MCO}desiredImage": "registry.example.com/os"}),
     "the control plane's configuration": node(annotations={f"{MCO}desiredConfig": "rendered-master-0a"}),
     "a taint that evicts": node(spec={"taints": [{"key": "dpu.openshift.io/host", "effect": "NoExecute"}]}),
-    "an owner": node(ownerReferences=[{"apiVersion": "v1", "kind": "Namespace", "name": "x", "uid": "1"}]),
     "a control plane node's kubelet": role(impersonation_rules([MASTER])),
     "an administrator": role(impersonate("users", "kube:admin")),
     "every user": role(impersonate("users")),
@@ -133,6 +132,28 @@ def test_consent_allows_what_a_hand_over_needs(account, what):
 @pytest.mark.parametrize("what", DENIED)
 def test_consent_allows_nothing_else(account, what):
     assert "The DPU operator may" in denial(account, DENIED[what])
+
+
+def test_consent_allows_no_owner_for_a_node(account, running_lab):
+    """OpenShift's admission rejects this first. Permission to delete the Node gets past that, to our policy."""
+    write = node(ownerReferences=[{"apiVersion": "v1", "kind": "Namespace", "name": "x", "uid": "1"}])
+    assert "cannot set an ownerRef" in denial(account, write)
+
+    admin, rbac = running_lab.tenant.admin, "rbac.authorization.k8s.io"
+    common = {"apiVersion": f"{rbac}/v1", "metadata": {"name": "consent-delete"}}
+    rules = [{"apiGroups": [""], "resources": ["nodes"], "resourceNames": [HOSTS[0]], "verbs": ["delete"]}]
+    binding = {
+        "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": "consent-delete"},
+        "subjects": [{"apiGroup": rbac, "kind": "User", "name": running_lab.credentials.operator_user}],
+    }
+    granted = (common | {"kind": "ClusterRole", "rules": rules}, common | {"kind": "ClusterRoleBinding", **binding})
+    try:
+        for item in granted:
+            admin.apply(item)
+        eventually(lambda: "The DPU operator may" in denial(account, write), "the policy to reject the owner")
+    finally:
+        for item in granted:
+            admin.delete(kind_of(item), name_of(item))
 
 
 def test_verification_cannot_run_a_privileged_pod(account):

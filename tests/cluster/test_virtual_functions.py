@@ -88,6 +88,18 @@ def test_pod_in_labelled_namespace_gets_a_vf(admin, shape):
     assert not has_function(admitted(admin, OTHER, **SHAPES[shape]))
 
 
+def test_pod_that_tolerates_everything_can_be_updated(admin):
+    """PodTolerationRestriction removes redundant tolerations from each write, but an update may not remove one."""
+    container = {"name": "web", "image": "web", "resources": RESOURCES}
+    spec = {"containers": [container], "tolerations": [{"operator": "Exists"}]}
+    admin.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "tolerant", "namespace": SHOP}, "spec": spec})
+    try:
+        pod = admin.patch("v1/Pod", "tolerant", {"metadata": {"labels": {"app": "web"}}}, SHOP)
+    finally:
+        admin.delete("v1/Pod", "tolerant", SHOP, grace=0)
+    assert pod["spec"]["containers"][0]["resources"]["requests"][DEVICE] == "1"
+
+
 def test_scheduled_pod_selects_served_hosts(admin):
     assert admitted(admin)["spec"]["nodeSelector"] == dict([SERVED])
     assert admitted(admin, nodeSelector={"rack": "r7"})["spec"]["nodeSelector"] == dict([SERVED], rack="r7")

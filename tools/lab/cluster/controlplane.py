@@ -23,6 +23,20 @@ from tools.programs.waiting import eventually
 
 _SERVICES, _API_SERVICE = "10.96.0.0/16", "10.96.0.1"
 """The Services' addresses, and that of the Service `kubernetes`."""
+ADMISSION_PLUGINS = (
+    "NodeRestriction",
+    "OwnerReferencesPermissionEnforcement",
+    "PodNodeSelector",
+    "PodTolerationRestriction",
+)
+"""The plugins of Kubernetes that OpenShift runs in addition to the default ones, of which it disables none.
+
+See `enable-admission-plugins` in cluster-kube-apiserver-operator, bindata/assets/config/defaultconfig.yaml. The lab
+lacks OpenShift's own plugins, and PersistentVolumeLabel, which older releases list and Kubernetes has removed.
+
+PodSecurity runs, but keeps the default level `privileged`. OpenShift's `restricted` relies on two things that the lab
+lacks: SCC admission fills in a pod's security context, and a controller labels each namespace.
+"""
 AUDIT_POLICY = {
     "apiVersion": "audit.k8s.io/v1",
     "kind": "Policy",
@@ -162,7 +176,7 @@ class ControlPlane:
             "--allow-privileged=true",
             f"--tls-cert-file={made / serving}.crt", f"--tls-private-key-file={made / serving}.key",
             f"--cert-dir={made}", f"--client-ca-file={made / 'ca.crt'}", "--authorization-mode=Node,RBAC",
-            "--enable-admission-plugins=NodeRestriction",
+            f"--enable-admission-plugins={','.join(ADMISSION_PLUGINS)}",
             "--service-account-issuer=https://kubernetes.default.svc",
             f"--service-account-key-file={made / 'accounts.key'}",
             f"--service-account-signing-key-file={made / 'accounts.key'}",
