@@ -81,6 +81,12 @@ _UNSEEN_FOR_HOSTS = {
         " (Role): patch configmaps dpu-hosts",
     ),
 }
+_FOR_OWNER_REFERENCES = (
+    "serviceaccounts ovn-kubernetes-node",
+    "rolebindings.rbac.authorization.k8s.io ovn-kubernetes-node-privileged",
+    "daemonsets.apps ovnkube-node",
+    "daemonsets.apps dpu-agent",
+)
 SIDES = {
     "infra": Side(
         users=(f"system:serviceaccount:{Account.namespace}:{Account.name}",),
@@ -89,6 +95,13 @@ SIDES = {
             f"dpu-network-operator-tenant: bind clusterroles.rbac.authorization.k8s.io {OPERAND}": (
                 "the API server checks it when the operator writes the RoleBinding of ovnkube-node's account"
             ),
+            **{
+                f"dpu-network-operator-tenant: delete {target}": (
+                    "admission checks it when the operator restores an owner reference; "
+                    "test_recreated_resource_adopts_orphaned_objects fails without it"
+                )
+                for target in _FOR_OWNER_REFERENCES
+            },
         },
     ),
     "tenant": Side(

@@ -42,6 +42,20 @@ rules:
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [rolebindings]
   verbs: [list, watch, create, patch]
+# Restoring an object's owner reference requires permission to delete the object, if the admission plugin
+# OwnerReferencesPermissionEnforcement is enabled, as on OpenShift.
+- apiGroups: [""]
+  resources: [serviceaccounts]
+  resourceNames: [ovn-kubernetes-node]
+  verbs: [delete]
+- apiGroups: [apps]
+  resources: [daemonsets]
+  resourceNames: [dpu-agent, ovnkube-node]
+  verbs: [delete]
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [rolebindings]
+  resourceNames: [ovn-kubernetes-node-privileged]
+  verbs: [delete]
 # Lets the operator bind this one ClusterRole without holding it. policies/admission.yaml limits the subjects.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]

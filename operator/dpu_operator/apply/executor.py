@@ -16,6 +16,8 @@ WRITES_AT_ONCE = 5
 """Concurrent writes of one resource. Each needs a connection, which a watch reuses later."""
 _DEPENDENT_KINDS = (DAEMON_SET, MACHINE_CONFIG, DISRUPTION_BUDGET, REPLICA_SET)
 """Kinds that depend on the other objects. They are written last, and skipped if an earlier write failed."""
+_OWNER_REFERENCE_DENIED = "cannot set an ownerRef on a resource you can't delete"
+"""From the admission plugin OwnerReferencesPermissionEnforcement. No other field distinguishes it from another 403."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -29,6 +31,12 @@ class FailedStep:
     def message(self) -> str:
         """The error message. For a Secret, the server's message is omitted, because it may quote the object."""
         if isinstance(self.error, ApiError):
+            if self.error.status == 403 and _OWNER_REFERENCE_DENIED in self.error.message:
+                return (
+                    f"{self.step.ref} could not be written (HTTP 403 Forbidden), because restoring its owner reference "
+                    "requires permission to delete it. Update ClusterRole dpu-network-operator-tenant: upgrade it with "
+                    "Helm or OLM, or apply rbac/tenant-role.yaml from the chart of the operator's version."
+                )
             is_secret = self.step.ref.kind == SECRET
             why = f"HTTP {self.error.status} {self.error.reason}" + ("" if is_secret else f": {self.error.message}")
         else:

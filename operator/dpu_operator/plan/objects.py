@@ -45,9 +45,12 @@ def scripts() -> dict[str, str]:
 def owner_meta(config: Obj) -> Obj:
     """Return the labels, annotations and owner reference for the objects of this OVNKubeConfig.
 
-    `blockOwnerDeletion` is false. True would require permission to update the owner's finalizers if the admission
-    plugin OwnerReferencesPermissionEnforcement is enabled, as on OpenShift. A resource that was read from a file has no
-    uid, so its objects get no owner reference.
+    OpenShift enables the admission plugin OwnerReferencesPermissionEnforcement, which has two rules (kubernetes,
+    plugin/pkg/admission/gc/gc_admission.go). Changing the references of an existing object requires `delete` on it, so
+    the chart's tenant-role.yaml must grant that for every such object. `blockOwnerDeletion` would require permission to
+    update the owner's finalizers, so it is false.
+
+    A resource that was read from a file has no uid, so its objects get no owner reference.
     """
     owner = config["metadata"]
     meta: Obj = {

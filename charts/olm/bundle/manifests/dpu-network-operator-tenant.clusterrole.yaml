@@ -90,6 +90,31 @@ rules:
   - create
   - patch
 - apiGroups:
+  - ''
+  resources:
+  - serviceaccounts
+  resourceNames:
+  - ovn-kubernetes-node
+  verbs:
+  - delete
+- apiGroups:
+  - apps
+  resources:
+  - daemonsets
+  resourceNames:
+  - dpu-agent
+  - ovnkube-node
+  verbs:
+  - delete
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - rolebindings
+  resourceNames:
+  - ovn-kubernetes-node-privileged
+  verbs:
+  - delete
+- apiGroups:
   - rbac.authorization.k8s.io
   resources:
   - clusterroles

@@ -152,6 +152,14 @@ async def test_failed_deletion_is_described_as_a_deletion():
     assert failure.message == f"ConfigMap {NAMESPACE}/input could not be deleted (HTTP 403 Forbidden: no)."
 
 
+@pytest.mark.parametrize("ref", [INPUT, CERT], ids=str)
+def test_denied_owner_reference_names_the_role_to_update(ref):
+    error = ApiError(403, "Forbidden", f"{MARK} is forbidden: cannot set an ownerRef on a resource you can't delete: ,")
+    message = FailedStep(step(ref), error).message
+    assert "Update ClusterRole dpu-network-operator-tenant" in message
+    assert MARK not in message
+
+
 async def test_deleting_a_missing_object_succeeds():
     run = Run()
     assert await run(Delete(INPUT, "uid-1", "It is no longer needed.")) == ()
