@@ -19,6 +19,7 @@ from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, WIRE_ADDRESS
 LIMIT = 60
 POD_PORT = "c1pf0vf1"
 _UPLINK_AGAIN = "ovs-vsctl del-port br-ex bond0 && ovs-vsctl add-port br-ex bond0"
+_REQUEST = f"set interface {HOST_PORT} ofport_request"
 _RESTART = "systemctl restart --job-mode=ignore-dependencies"
 
 
@@ -94,7 +95,8 @@ def port_deleted_with_vlan(site):
 
     site.vm.sh("ip -n wire link add link switch name tagged up type vlan id 100")
     move_to(100, "switch", "tagged")
-    site.vm.sh(f"ovs-vsctl del-port {HOST_PORT}")
+    # Only ARP depends on the tag. The flows add it to IP packets themselves.
+    site.vm.sh(f"ovs-vsctl del-port {HOST_PORT}; ip -n host neighbour flush all")
     record = site.wait_until_calm()
     site.begin_record()
     move_to(0, "tagged", "switch")
@@ -169,9 +171,9 @@ FAULTS = {
     "host's representor returns": (representor_returns, KEPT),
     "host's port deleted": (f"ovs-vsctl del-port {HOST_PORT}", KEPT),
     "host's port deleted after an upgrade": (port_deleted_after_upgrade, KEPT),
-    "host's port renumbered": (f"ovs-vsctl set interface {HOST_PORT} ofport_request=77", RESTART),
+    "host's port renumbered": (f"ovs-vsctl {_REQUEST}=77", RESTART),
     "host's port added by another program": (
-        f"ovs-vsctl del-port {HOST_PORT} -- add-port br-ex {HOST_PORT} -- set interface {HOST_PORT} ofport_request=78",
+        f"ovs-vsctl del-port {HOST_PORT} -- add-port br-ex {HOST_PORT} -- {_REQUEST}=78",
         RESTART,
     ),
     "host's port deleted after that": (f"ovs-vsctl del-port {HOST_PORT}", KEPT),
@@ -208,7 +210,6 @@ ALWAYS = (
     "host's representor returns",
     "host's port renumbered",
     "br-ex rebuilt",
-    "pod's port deleted",
     "p0 leaves the bond",
 )
 

@@ -108,9 +108,11 @@ def test_restart_waits_while_the_host_is_down(switch):
     assert switch.ovnkube.wait_for_exit() == 0
 
 
-def test_start_waits_for_the_host_port_and_removes_its_tag(zone):
+def test_start_waits_for_the_host_port_and_removes_stale_tags(zone):
     switch = Switch(zone)
     switch.sh("ovs-vsctl del-port pf0hpf")
+    localnet = ("Logical_Switch_Port", "br-ex_dpu-host-0")
+    zone.nbctl("ls-add", "external", "--", "lsp-add", "external", localnet[1], "--", "set", *localnet, "tag=7")
     switch.ovnkube.start()
     eventually(
         lambda: switch.ovnkube.has_logged("Waiting for the host's port on br-ex"), on_timeout=switch.ovnkube.output
@@ -118,4 +120,4 @@ def test_start_waits_for_the_host_port_and_removes_its_tag(zone):
     assert not switch.ovnkube.has_logged("Starting ovnkube")
     switch.sh(f"{ADD_HOST} -- set Port pf0hpf tag=7")
     switch.wait_for_probe()
-    assert switch.sh("ovs-vsctl get Port pf0hpf tag") == "[]"
+    assert switch.sh("ovs-vsctl get Port pf0hpf tag") == zone.nbctl("get", *localnet, "tag") == "[]"

@@ -162,6 +162,16 @@ check_management_port() {
   return 1
 }
 
+# The tags of a gateway VLAN outlive the setting: ovnkube never removes that of the host's port, and northd keeps that of
+# the localnet port when its tag_request is withdrawn. With central OVN, that port is in the tenant's database.
+remove_vlan_tags() {
+  vsctl --no-wait clear Port "${HOST_PORT}" tag || true
+  [[ "${OVN_TOPOLOGY}" == interconnect ]] || return 0
+  # The database may not be running yet. A change of the setting restarts only this container, and then it is.
+  ovn-nbctl --timeout=4 --if-exists clear Logical_Switch_Port "${BRIDGE}_${TENANT_K8S_NODE}" tag tag_request \
+    2>/dev/null || true
+}
+
 # Wait for the host's port, and record what ovnkube is about to read. ovnkube would exit without that port, and the
 # kubelet would then delay its next start by up to five minutes. The argument is the gateway interface, if known.
 prepare_switch() {
@@ -174,8 +184,7 @@ prepare_switch() {
     sleep "${RETRY_SECONDS}"
   done
   for fact in "${!READ[@]}"; do compare "${fact}" "${READ[${fact}]}"; done
-  # ovnkube sets the tag of a gateway VLAN, but never removes one.
-  if [[ -z "${GATEWAY_VLANID}$(gateway_setting vlan-id)" ]]; then vsctl --no-wait clear Port "${HOST_PORT}" tag; fi
+  if [[ -z "${GATEWAY_VLANID}$(gateway_setting vlan-id)" ]]; then remove_vlan_tags; fi
   log "ovnkube is starting." >"${NOT_READY}"
   # shellcheck disable=SC2034 # used by lib.sh
   NEEDS_RESTART=switch_has_changed

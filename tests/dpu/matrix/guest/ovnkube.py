@@ -95,7 +95,7 @@ class Node:
             -- lsp-set-options etor router-port=rtoe
             -- --may-exist lsp-add external {localnet} -- lsp-set-type {localnet} localnet
             -- lsp-set-addresses {localnet} unknown -- lsp-set-options {localnet} network_name=physnet
-            -- set Logical_Switch_Port {localnet} tag_request={self.vlan or "[]"} tag={self.vlan or "[]"}
+            -- set Logical_Switch_Port {localnet} tag_request={self.vlan or "[]"}
             -- --may-exist lsp-add pods management -- lsp-set-addresses management {mac_of(management)}
             -- --may-exist lsp-add pods pod -- lsp-set-addresses pod {mac_of(pod)}
             -- --may-exist lr-nat-add gateway snat {host.partition("/")[0]} {subnet} -- lr-route-del gateway
