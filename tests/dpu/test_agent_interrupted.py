@@ -45,7 +45,7 @@ RULES, OFFLOAD, RESTART = "InstallRules", "SetOffload True", "RestartVswitchd"
 SWITCHDEV = [f"SetSwitchdev {function}" for function in FUNCTIONS]
 PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf", dpu.RECORD_MAC]
 ALL = [RULES, *SWITCHDEV, OFFLOAD, RESTART, *PORT]
-DURABLE = [RULES, SWITCHDEV[1], OFFLOAD, PORT[0], PORT[-1]]
+DURABLE = [RULES, SWITCHDEV[1], OFFLOAD, PORT[0], *PORT[2:]]
 """The steps that change the disk.
 
 The udev rules and the eswitch modes are in memory. But each run first saves its configuration and the uplink. Switchdev
@@ -134,8 +134,8 @@ def test_resumes_after_power_loss_at_each_step(vm):
     booted(vm)
     assert vm.sh("ovs-vsctl get open_vswitch . other_config:hw-offload").strip() == '"true"'
     # hw-offload was set in an earlier boot, so ovs-vswitchd needs no restart.
-    begin_cold(vm, waiting_after(3))
-    assert changes(vm, 3) == PORT
+    begin_cold(vm, waiting_after(len(PORT)))
+    assert changes(vm, len(PORT)) == PORT
     # Every boot recreates br-ex and its ports, so the agent need not sync this step. Losing it is the case above.
     vm.sh("sync")
     power_lost(vm)

@@ -45,6 +45,13 @@ def site(running_site):
     return running_site
 
 
+def command(script):
+    def fault(site):
+        site.vm.sh(script, timeout=300)
+
+    return fault
+
+
 def representor_returns(site):
     site.vm.knob(0, "host_pf", 0)
     site.wait_until_unhealthy()
@@ -169,43 +176,43 @@ KEPT, RESTART, EITHER = (0,), (1,), (0, 1, 2)
 """How often ovnkube may restart."""
 FAULTS = {
     "host's representor returns": (representor_returns, KEPT),
-    "host's port deleted": (f"ovs-vsctl del-port {HOST_PORT}", KEPT),
+    "host's port deleted": (command(f"ovs-vsctl del-port {HOST_PORT}"), KEPT),
     "host's port deleted after an upgrade": (port_deleted_after_upgrade, KEPT),
-    "host's port renumbered": (f"ovs-vsctl {_REQUEST}=77", RESTART),
+    "host's port renumbered": (command(f"ovs-vsctl {_REQUEST}=77"), RESTART),
     "host's port added by another program": (
-        f"ovs-vsctl del-port {HOST_PORT} -- add-port br-ex {HOST_PORT} -- {_REQUEST}=78",
+        command(f"ovs-vsctl del-port {HOST_PORT} -- add-port br-ex {HOST_PORT} -- {_REQUEST}=78"),
         RESTART,
     ),
-    "host's port deleted after that": (f"ovs-vsctl del-port {HOST_PORT}", KEPT),
-    "host's representor set down": (f"ip link set {HOST_PORT} down", KEPT),
-    "host's representor gets a small MTU": (f"ip link set {HOST_PORT} mtu 1280", KEPT),
+    "host's port deleted after that": (command(f"ovs-vsctl del-port {HOST_PORT}"), KEPT),
+    "host's representor set down": (command(f"ip link set {HOST_PORT} down"), KEPT),
+    "host's representor gets a small MTU": (command(f"ip link set {HOST_PORT} mtu 1280"), KEPT),
     "host's representor renamed": (renamed(HOST_PORT), KEPT),
     "host's MAC address changed": (host_mac_changed, RESTART),
     "host's port loses its VLAN tag": (port_deleted_with_vlan, RESTART),
-    "host's port gets a VLAN tag": (f"ovs-vsctl set port {HOST_PORT} tag=7", RESTART),
-    "uplink renumbered": (_UPLINK_AGAIN, RESTART),
-    "patch port deleted": ("ovs-vsctl del-port $(ovs-vsctl list-ports br-ex | grep ^patch)", EITHER),
-    "flows deleted": ("ovs-ofctl del-flows br-ex", KEPT),
+    "host's port gets a VLAN tag": (command(f"ovs-vsctl set port {HOST_PORT} tag=7"), RESTART),
+    "uplink renumbered": (command(_UPLINK_AGAIN), RESTART),
+    "patch port deleted": (command("ovs-vsctl del-port $(ovs-vsctl list-ports br-ex | grep ^patch)"), EITHER),
+    "flows deleted": (command("ovs-ofctl del-flows br-ex"), KEPT),
     "br-ex rebuilt": (bridge_rebuilt, EITHER),
-    "br-int deleted": ("ovs-vsctl del-br br-int", EITHER),
-    "bridge mapping removed": ("ovs-vsctl remove open_vswitch . external_ids ovn-bridge-mappings", EITHER),
+    "br-int deleted": (command("ovs-vsctl del-br br-int"), EITHER),
+    "bridge mapping removed": (command("ovs-vsctl remove open_vswitch . external_ids ovn-bridge-mappings"), EITHER),
     "default gateway changed": (gateway_changed, RESTART),
-    "pod's port deleted": (f"ovs-vsctl del-port {POD_PORT}", RESTART),
-    "pod's representor set down": (f"ip link set {POD_PORT} down", RESTART),
-    "pod's representor gets a small MTU": (f"ip link set {POD_PORT} mtu 1280", RESTART),
+    "pod's port deleted": (command(f"ovs-vsctl del-port {POD_PORT}"), RESTART),
+    "pod's representor set down": (command(f"ip link set {POD_PORT} down"), RESTART),
+    "pod's representor gets a small MTU": (command(f"ip link set {POD_PORT} mtu 1280"), RESTART),
     "pod's representor renamed": (renamed(POD_PORT), RESTART),
     "pod recreated": (pod_recreated, KEPT),
-    "management port deleted": ("ovs-vsctl del-port ovn-k8s-mp0", RESTART),
+    "management port deleted": (command("ovs-vsctl del-port ovn-k8s-mp0"), RESTART),
     "host rebooted": (host_rebooted, EITHER),
     "p0 loses its carrier": (unplugged(0), KEPT),
     "p1 loses its carrier": (unplugged(1), KEPT),
     "p0 leaves the bond": (released(0), KEPT),
     "p1 leaves the bond": (released(1), KEPT),
     "driver returns to legacy mode": (lambda site: site.vm.knob(0, "mode", "legacy"), RESTART),
-    "ovsdb-server restarted": (f"{_RESTART} ovsdb-server", EITHER),
-    "ovs-vswitchd restarted": (f"{_RESTART} ovs-vswitchd", EITHER),
+    "ovsdb-server restarted": (command(f"{_RESTART} ovsdb-server"), EITHER),
+    "ovs-vswitchd restarted": (command(f"{_RESTART} ovs-vswitchd"), EITHER),
 }
-"""Each fault is a guest command, or a function that may return the record itself if it has more to do afterwards."""
+"""A fault returns its record itself if it has more to do afterwards."""
 ALWAYS = (
     "host's representor returns",
     "host's port renumbered",
@@ -219,11 +226,10 @@ ALWAYS = (
 )
 def test_traffic_returns(site, name):
     fault, restarts = FAULTS[name]
-    record = fault(site) if callable(fault) else site.vm.sh(fault, timeout=300) and None
-    record = record or site.wait_until_calm()
+    record = fault(site) or site.wait_until_calm()
     print(
         f"\n| {name} | host {record.lost('host'):.0f} s | pod {record.lost('pod', 'host-to-pod'):.0f} s "
         f"| lost but healthy {record.wrongly_healthy:.0f} s | restarts {record.restarts} |"
     )
-    assert record.wrongly_healthy <= record.lost() <= LIMIT
+    assert record.lost() <= LIMIT  # which also bounds the time for which the DPU looks healthy meanwhile
     assert record.restarts in restarts

@@ -91,7 +91,7 @@ class Site:
             mount --mkdir /dev/vdc /image
             echo nameserver 127.0.0.1 >/image/etc/resolv.conf
             for namespace in wire host pod; do ip netns add $namespace; ip -n $namespace link set lo up; done
-            ip -n wire link add switch type bridge
+            ip -n wire link add switch address 02:00:00:00:98:01 type bridge
             for wire in wire0 wire1; do ip link set $wire netns wire; ip -n wire link set $wire master switch up; done
             ip -n wire link set switch up
             ip -n wire address add {WIRE_ADDRESS}/24 dev switch
