@@ -349,7 +349,7 @@ def test_rename_on_bridge_is_repaired_without_a_restart(vm):
     dpu.configured(vm)
     before = vm.sh("pidof ovs-vswitchd; ovs-vsctl get interface c1pf0hpf ofport")
     vm.sh("ip link set c1pf0hpf name inuse; udevadm settle")
-    assert dpu.configured(vm).done == ["RemovePort br-ex c1pf0hpf", "AddPort br-ex inuse", "ReleaseNetdev inuse"]
+    assert dpu.configured(vm).done == ["ReleaseNetdev inuse", "RemovePort br-ex c1pf0hpf", "AddPort br-ex inuse"]
     assert dpu.ports(vm) == ["inuse", "p0"]
     assert vm.sh("pidof ovs-vswitchd; ovs-vsctl get interface inuse ofport") == before
 

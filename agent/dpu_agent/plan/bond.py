@@ -12,7 +12,7 @@ from dpu_shared.node_report import State
 NOT_IN_BOND = "not in the bond"
 _SWITCH = "Configure the switch ports of both cables as one LACP group; see `/proc/net/bonding/{bond}`."
 _HINTS = {
-    NOT_IN_BOND: "Add it to the bond again; `nmcli device` and `journalctl -k -g {bond}` show why it left.",
+    NOT_IN_BOND: "Add it to the bond again; `journalctl -g {bond}` shows why it left.",
     Lacp.NO_PARTNER: _SWITCH,
     Lacp.OTHER_PARTNER: _SWITCH,
 }

@@ -29,6 +29,8 @@ from dpu_agent.plan.ports import (
 
 _SYSTEM = ("", "system")
 """In vswitch.xml, these are the Interface types of a plain netdev and the datapath types of a kernel bridge."""
+_DATAPATH = "ovs-system"
+"""The upper device of every netdev in the kernel datapath."""
 _IN_DATAPATH = "(File exists)"
 """The end of ovs-vswitchd's error for a netdev that is already in the datapath (dev.c, __netdev_upper_dev_link)."""
 
@@ -160,10 +162,19 @@ def stale_ports(observation: Observation, wanted: str) -> tuple[PortLocation, ..
 
 
 def held_representors(observation: Observation) -> tuple[str, ...]:
-    """Return the representors that Open vSwitch cannot open because they were renamed, whichever program added them."""
-    places = _locations(observation.ovs) if observation.ovs else ()
-    held = {place.interface.name for place in places if place.held_by_kernel}
-    return tuple(one.netdev.name for one in representors(observation) if one.netdev.name in held) if held else ()
+    """Return the representors that the kernel datapath has kept after a rename, whichever program added them.
+
+    One sign is the error for the new name. But ovnkube gives up on a pod's port at that error, so the other sign comes
+    first: the datapath has a netdev that the database lacks. Without a failed port, that is just a deletion under way.
+    """
+    places = {place.interface.name: place for place in (_locations(observation.ovs) if observation.ovs else ())}
+    if not any(place.broken for place in places.values()):
+        return ()
+    return tuple(
+        one.name
+        for _, one in representors(observation)
+        if (places[one.name].held_by_kernel if one.name in places else _DATAPATH in one.upper)
+    )
 
 
 def _locate(ovs: Ovs, name: str) -> PortLocation | None:

@@ -90,6 +90,8 @@ def _after(world, step):
             _need(uplink in {one.name for one in worlds.ports_of(world, bridge)}, f"{uplink} is not there")
             return worlds.with_bridge(world, bridge, uplink=uplink)
         case ReleaseNetdev(name):
+            if name not in _interfaces(world):
+                return worlds.with_netdev(world, name, upper=())
             _need(_held_by_kernel(world, name), f"{name} would be removed from the datapath under traffic")
             return worlds.with_interface(world, name, ofport=None, error="")
         case KeepPortNumber(bridge, name, ofport):

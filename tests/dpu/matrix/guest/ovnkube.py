@@ -153,7 +153,10 @@ class Node:
                 f"--may-exist add-port br-int {name} other_config:transient=true "
                 f"-- set Interface {name} external_ids:iface-id=pod external_ids:sandbox={sandbox}"
             )
-            run(f"ip link set {name} mtu {MTU} up")
+            if ofport(name) == "-1":
+                vsctl(f"del-port br-int {name}")  # and it does not try again
+            else:
+                run(f"ip link set {name} mtu {MTU} up")
         self.sandbox = sandbox
 
     def delete_failed_ports(self):

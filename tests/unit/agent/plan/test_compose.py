@@ -420,6 +420,14 @@ def test_representor_renamed_in_datapath_is_released(port):
     assert verdict(plan(after(world, found.steps[0]))).as_configured
 
 
+def test_renamed_representor_is_released_before_it_is_added_again():
+    world = with_netdev(without_port(healthy(), "br-int", "c1pf0vf0"), "c1pf0vf0", upper=("ovs-system",))
+    assert plan(world).steps == (), "ovs-vswitchd is still removing the port of a deleted pod"
+    world = with_port(world, "br-int", foreign_port("earlier-name", -1, "could not open network device"))
+    (step,) = plan(world).steps
+    assert (step.action, plan(after(world, step)).steps) == (ReleaseNetdev("c1pf0vf0"), ())
+
+
 def test_only_representors_are_released():
     world = with_port(healthy(), "br-int", foreign_port("c1pf0vf0", -1, in_datapath("c1pf0vf0")))
     world = with_port(world, "br-int", foreign_port("oob_net0", -1, in_datapath("oob_net0")))
