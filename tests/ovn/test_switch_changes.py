@@ -5,7 +5,7 @@ import pytest
 from tests.ovn.dpu import KUBELET_IP
 from tools.programs.waiting import eventually
 
-PORT_NAMES = {"p0": "p0", "pf0hpf": "c1pf0", "pf0vf1": "c1pf0vf1"}
+PORT_NAMES = {"p0": "p0", "pf0hpf": "c1pf0", "pf0vf1": "c1pf0vf1", "other": "c1pf0vf1"}
 HOST_MAC = "02:00:00:00:01:31"
 PLUG = "ovs-vsctl add-port br-int pf0vf1 -- set Interface pf0vf1 external_ids:iface-id=web"
 CHANGES = {
@@ -15,7 +15,8 @@ CHANGES = {
     "ovs-vsctl remove Open_vSwitch . external_ids ovn-bridge-mappings": "from physnet:br-ex to none.",
     "ovs-vsctl del-port pf0vf1": "pf0vf1 has been removed from br-int.",
     "ip link set pf0vf1 mtu 1280": "pf0vf1 is down, has a smaller MTU than 1400",
-    "ip link set pf0vf1 down name other": "pf0vf1 has been renamed to other.",
+    "ip link set pf0vf1 down name other": "pf0vf1 now has the name other.",
+    "ip link del pf0vf1; ip link add other type veth": "pf0vf1 now has the name other.",
     "ip link del pf0vf1; ip link add pf0vf1 type veth": "The driver has recreated pf0vf1.",
 }
 ADD_HOST = "ovs-vsctl add-port br-ex pf0hpf -- set Interface pf0hpf ofport_request=60000"
@@ -100,7 +101,8 @@ def test_host_mac_stays_pinned_to_its_port(switch):
 
 
 def test_restart_waits_while_the_host_is_down(switch):
-    (switch.net / "pf0vf1/phys_port_name").unlink()
+    for name in ("pf0vf1", "other"):
+        (switch.net / name / "phys_port_name").unlink()
     switch.sh("ovs-vsctl set Interface pf0hpf ofport_request=9")
     switch.wait_for_probe("has changed from 60000 to 9")
     assert switch.ovnkube.probe("livenessProbe").ok

@@ -45,6 +45,21 @@ ovnkube_answers() {
   fi
 }
 
+# A reboot of the host recreates the representor of the management port under its original name. Up to 4.22, an ovnkube
+# that found it already renamed at its start only looks for ovn-k8s-mp0, and stays healthy without a management port
+# (ovn-kubernetes, pkg/node/managementport/port_dpu_linux.go, checkRepresentorPortHealth). A restart repairs that. While
+# the host is down, neither name exists and a restart would not help.
+check_management_port() {
+  local original
+  if ip link show dev ovn-k8s-mp0 &>/dev/null; then return 0; fi
+  original=$(ovs-vsctl --timeout=4 --if-exists get Interface ovn-k8s-mp0 external_ids:ovn-orig-mgmt-port-rep-name) ||
+    return 0
+  original=${original//\"/}
+  if [[ -z "${original}" ]] || ! ip link show dev "${original}" &>/dev/null; then return 0; fi
+  log "The host has recreated its virtual functions, and ovnkube has not renamed ${original} to ovn-k8s-mp0."
+  return 1
+}
+
 case "$1" in
 ovn-controller)
   pid=$(<"${RUN_OVN}/ovn-controller.pid")

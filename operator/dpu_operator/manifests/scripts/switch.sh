@@ -13,7 +13,7 @@ OVNKUBE_CONF=${OVNKUBE_CONF:-/run/ovnkube-config/ovnkube.conf}
 NOT_READY=${WAITING%/*}/ovnkube-not-ready
 # By description: what ovnkube has read, what it has written, and the earlier values of both.
 declare -A READ=() WRITTEN=() EARLIER=()
-# By name: the ifindex and MTU of each port that ovnkube has plugged into br-int.
+# By name: the ifindex, MTU and phys_port_name of each port that ovnkube has plugged into br-int.
 declare -A PLUGGED=()
 # The VLAN and MAC address of the host's static entry in the bridge.
 HOST_ENTRY=()
@@ -87,8 +87,8 @@ compare() {
 
 # Set CHANGE if a port of a pod, or a management port, has stopped working although its representor exists.
 check_plugged_ports() {
-  local output line name number index mtu
-  local -A opened=() indexes=() mtus=() is_up=() names=()
+  local output line name number index mtu port other
+  local -A opened=() indexes=() mtus=() is_up=()
   output=$(vsctl --format=csv --data=bare --no-headings --columns=name,ofport \
     find Interface 'external_ids:iface-id!=""') || return
   while IFS=, read -r name number; do
@@ -97,21 +97,22 @@ check_plugged_ports() {
   output=$(ip -o link show) || return
   while read -r line; do
     [[ "${line}" =~ ^([0-9]+):\ ([^:@]+)[^\<]*\<([^\>]*)\>\ mtu\ ([0-9]+) ]] || continue
-    index=${BASH_REMATCH[1]} name=${BASH_REMATCH[2]}
-    names[${index}]=${name} indexes[${name}]=${index} mtus[${name}]=${BASH_REMATCH[4]}
+    name=${BASH_REMATCH[2]}
+    indexes[${name}]=${BASH_REMATCH[1]} mtus[${name}]=${BASH_REMATCH[4]}
     if [[ ",${BASH_REMATCH[3]}," == *,UP,* ]]; then is_up[${name}]=yes; fi
   done <<<"${output}"
 
   for name in "${!opened[@]}" "${!PLUGGED[@]}"; do
-    index=${PLUGGED[${name}]:-} mtu=${PLUGGED[${name}]:-}
-    index=${index% *} mtu=${mtu#* }
+    read -r index mtu port <<<"${PLUGGED[${name}]:-}"
     if ((${opened[${name}]:-0} > 0)) && [[ -n "${is_up[${name}]:-}" && "${mtus[${name}]}" -ge "${mtu:-0}" ]]; then
-      PLUGGED[${name}]="${indexes[${name}]} ${mtu:-${mtus[${name}]}}"
+      [[ -n "${port}" ]] || read -r port 2>/dev/null <"${SYS_NET}/${name}/phys_port_name"
+      PLUGGED[${name}]="${indexes[${name}]} ${mtu:-${mtus[${name}]}} ${port}"
     elif [[ -z "${index}" ]]; then
       continue # ovnkube is still plugging it in
     elif [[ -z "${indexes[${name}]:-}" ]]; then
-      # If it is gone, the host is down, and a restart would not help.
-      if [[ -n "${names[${index}]:-}" ]]; then CHANGE="${name} has been renamed to ${names[${index}]}."; fi
+      # After a reboot of the host, a management port returns under its original name. While it is gone, the host is
+      # down, and a restart would not help.
+      if other=$(find_port "^${port}\$" "${!indexes[@]}"); then CHANGE="${name} now has the name ${other}."; fi
     elif [[ "${indexes[${name}]}" != "${index}" ]]; then
       CHANGE="The driver has recreated ${name}."
     elif [[ -n "${opened[${name}]:-}" ]]; then
@@ -147,21 +148,6 @@ pin_host_mac() {
   fi
 }
 
-# A reboot of the host recreates the representor of the management port under its original name. Up to 4.22, an ovnkube
-# that found it already renamed at its start only looks for ovn-k8s-mp0, and stays healthy without a management port
-# (ovn-kubernetes, pkg/node/managementport/port_dpu_linux.go, checkRepresentorPortHealth). A restart repairs that. While
-# the host is down, neither name exists and a restart would not help.
-check_management_port() {
-  local original
-  if ip link show dev ovn-k8s-mp0 &>/dev/null; then return 0; fi
-  original=$(ovs-vsctl --timeout=4 --if-exists get Interface ovn-k8s-mp0 external_ids:ovn-orig-mgmt-port-rep-name) ||
-    return 0
-  original=${original//\"/}
-  if [[ -z "${original}" ]] || ! ip link show dev "${original}" &>/dev/null; then return 0; fi
-  log "The host has recreated its virtual functions, and ovnkube has not renamed ${original} to ovn-k8s-mp0."
-  return 1
-}
-
 # The tags of a gateway VLAN outlive the setting: ovnkube never removes that of the host's port, and northd keeps that of
 # the localnet port when its tag_request is withdrawn. With central OVN, that port is in the tenant's database.
 remove_vlan_tags() {
@@ -192,7 +178,7 @@ prepare_switch() {
 
 # Succeed if ovnkube has to restart. That takes two checks in a row, because it makes its own changes in several steps.
 switch_has_changed() {
-  local fact message suspected=${SUSPECTED}
+  local fact suspected=${SUSPECTED}
   CHANGE="" SUSPECTED=""
   if [[ -z "${HAS_STARTED}" ]] && bash "${HERE}/probe.sh" ovnkube-alive &>/dev/null; then HAS_STARTED=yes; fi
   if ! read_switch || ! check_plugged_ports; then
@@ -203,7 +189,6 @@ switch_has_changed() {
   for fact in "${!READ[@]}"; do compare "${fact}" "${READ[${fact}]}"; done
   if [[ -n "${HAS_STARTED}" ]]; then
     for fact in "${!WRITTEN[@]}"; do compare "${fact}" "${WRITTEN[${fact}]}"; done
-    message=$(check_management_port) || CHANGE=${message#* }
   fi
   if [[ -z "${CHANGE}" ]]; then
     if [[ -n "${HAS_STARTED}" ]]; then rm -f "${NOT_READY}"; fi
