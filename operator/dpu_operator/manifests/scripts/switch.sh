@@ -148,14 +148,15 @@ pin_host_mac() {
   fi
 }
 
-# The tags of a gateway VLAN outlive the setting: ovnkube never removes that of the host's port, and northd keeps that of
-# the localnet port when its tag_request is withdrawn. With central OVN, that port is in the tenant's database.
-remove_vlan_tags() {
-  vsctl --no-wait clear Port "${HOST_PORT}" tag || true
-  [[ "${OVN_TOPOLOGY}" == interconnect ]] || return 0
-  # The database may not be running yet. A change of the setting restarts only this container, and then it is.
-  ovn-nbctl --timeout=4 --if-exists clear Logical_Switch_Port "${BRIDGE}_${TENANT_K8S_NODE}" tag tag_request \
-    2>/dev/null || true
+has_gateway_vlan() {
+  [[ -n "${GATEWAY_VLANID}$(gateway_setting vlan-id)" ]]
+}
+
+# northd keeps the localnet port's tag when ovnkube withdraws the request for it. Call this after ovnkube's start,
+# during which it still follows the Node's earlier annotation. With central OVN, the port is in the tenant's database.
+remove_stale_localnet_tag() {
+  if [[ "${OVN_TOPOLOGY}" != interconnect ]] || has_gateway_vlan; then return; fi
+  ovn-nbctl --timeout=4 --if-exists clear Logical_Switch_Port "${BRIDGE}_${TENANT_K8S_NODE}" tag tag_request || true
 }
 
 # Wait for the host's port, and record what ovnkube is about to read. ovnkube would exit without that port, and the
@@ -170,7 +171,8 @@ prepare_switch() {
     sleep "${RETRY_SECONDS}"
   done
   for fact in "${!READ[@]}"; do compare "${fact}" "${READ[${fact}]}"; done
-  if [[ -z "${GATEWAY_VLANID}$(gateway_setting vlan-id)" ]]; then remove_vlan_tags; fi
+  # ovnkube sets the tag of a gateway VLAN, but never removes one.
+  has_gateway_vlan || vsctl --no-wait clear Port "${HOST_PORT}" tag || true
   log "ovnkube is starting." >"${NOT_READY}"
   # shellcheck disable=SC2034 # used by lib.sh
   NEEDS_RESTART=switch_has_changed
@@ -180,7 +182,10 @@ prepare_switch() {
 switch_has_changed() {
   local fact suspected=${SUSPECTED}
   CHANGE="" SUSPECTED=""
-  if [[ -z "${HAS_STARTED}" ]] && bash "${HERE}/probe.sh" ovnkube-alive &>/dev/null; then HAS_STARTED=yes; fi
+  if [[ -z "${HAS_STARTED}" ]] && bash "${HERE}/probe.sh" ovnkube-alive &>/dev/null; then
+    HAS_STARTED=yes
+    remove_stale_localnet_tag
+  fi
   if ! read_switch || ! check_plugged_ports; then
     log "The host's port on ${BRIDGE} does not work, or can't be read. See \`dpu-agent status\`." >"${NOT_READY}"
     return 1
