@@ -43,7 +43,7 @@ lint: setup ## run the linters, the type checker and the import contracts
 	@git ls-files -co --exclude-standard '*.sh' .ci/run tools/lab/dpu-lab | xargs shellcheck -x -P SCRIPTDIR
 
 check: lint ## run lint, and the unit and wire tests
-	@$(PY) -m pytest -q -n $$((2 * $$(nproc))) -m "not each_release" tests/unit tests/wire
+	@$(PY) -m pytest -q -n $$((2 * $$(nproc))) -m "not exhaustive" tests/unit tests/wire
 
 test: setup ## run check, and the core tests on real control planes
 	@$(PY) -m tests.run test

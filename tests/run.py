@@ -9,6 +9,7 @@ on the second try are listed at the end with their errors. Investigate them.
 import argparse
 import json
 import os
+import shlex
 import subprocess
 import sys
 import time
@@ -52,7 +53,7 @@ def _join_paths(paths):
 PHASES = {
     "test": (
         Phase("linters, types, layers", before=("make --no-print-directory lint",)),
-        Phase("unit and wire tests", tests=f"-n {CORES + 1} tests/unit tests/wire"),
+        Phase("unit and wire tests", tests=f"-n {CORES + 1} -m 'not exhaustive' tests/unit tests/wire"),
         Phase(
             "two real clusters",
             before=("rm -rf .pytest_cache/rbac-audit", f"python -m tools.lab build {' '.join(binaries.NEEDED)}"),
@@ -60,6 +61,7 @@ PHASES = {
         ),
     ),
     "more": (
+        Phase("exhaustive unit and wire tests", tests=f"-n {CORES + 1} -m exhaustive tests/unit tests/wire"),
         Phase("real OVN, real podman", tests=f"-n {4 * CORES} tests/ovn tests/boot"),
         Phase(
             "properties, with many random cases",
@@ -131,7 +133,7 @@ def run_phase(phase, *, again, report=REPORT):
     if phase.tests and _pytest(phase.tests, report):
         failures = _failures(report)
         files = sorted({name.partition("::")[0] for name in failures})
-        options = " ".join(word for word in phase.tests.split() if not word.startswith("tests/"))
+        options = shlex.join(word for word in shlex.split(phase.tests) if not word.startswith("tests/"))
         if not (again and files) or _pytest(f"{options} {' '.join(files)}", report):
             raise Failed
     for command in phase.after:
@@ -164,7 +166,7 @@ def _argv(command):
 
 
 def _pytest(args, report):
-    command = [sys.executable, "-m", "pytest", "-q", f"--junitxml={report}", *args.split()]
+    command = [sys.executable, "-m", "pytest", "-q", f"--junitxml={report}", *shlex.split(args)]
     with subprocess.Popen(command) as running:
         try:
             return running.wait()

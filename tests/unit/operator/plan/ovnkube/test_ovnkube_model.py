@@ -8,7 +8,7 @@ from tests.unit.operator.plan.ovnkube.ovnkube_model import BUILDS, BUILDS_BY_REL
 from tests.unit.operator.plan.ovnkube.test_scripts import Box
 from tests.unit.operator.plan.worlds import changed, example_infra, planned, with_kubeconfig, with_object
 
-pytestmark = pytest.mark.each_release
+pytestmark = pytest.mark.exhaustive
 STARTS = [(minor, build) for minor in release_tenants.RELEASES for build in BUILDS_BY_RELEASE[minor]]
 ALL_FLAGS = frozenset.union(*FLAGS.values())
 VARIABLES = {
