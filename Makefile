@@ -61,7 +61,7 @@ coverage: lint ## measure the coverage of the unit and wire tests
 	@$(PY) -m pytest -q -n auto --cov --cov-report=term:skip-covered tests/unit tests/wire
 
 bench: setup ## run the benchmarks; BASE=<commit> compares, ONLY=<parts> selects, DPUS=2000 enlarges the fleet
-	@$(PY) -m tools.lab build && $(PY) -m tools.bench $(if $(BASE),--base $(BASE)) $(if $(ONLY),--only $(ONLY)) $(if $(DPUS),--dpus $(DPUS))
+	@$(PY) -m tools.bench $(if $(BASE),--base $(BASE)) $(if $(ONLY),--only $(ONLY)) $(if $(DPUS),--dpus $(DPUS))
 
 lock: ## regenerate the lock files
 	@requirements/lock.sh

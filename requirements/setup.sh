@@ -6,7 +6,8 @@ say() { printf '%s\n' "$*" >&2; }
 
 # Show progress: apt, the downloads and the compilation print nothing for a long time.
 set -m # so that it can be killed together with its sleep
-(while sleep 8 && kill -0 $$ 2>/dev/null; do say "… still working, ${SECONDS} s"; done) &
+interval=$([[ -t 2 ]] && echo 8 || echo 30)
+(while sleep "$interval" && kill -0 $$ 2>/dev/null; do say "… still working, ${SECONDS} s"; done) &
 alive=$!
 set +m
 trap 'kill -- -$alive 2>/dev/null || true' EXIT

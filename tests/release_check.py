@@ -23,7 +23,7 @@ from tests import rbac_audit, run
 from tests.run import BY_FILE, CORES, Phase
 
 STATE = run.RESULTS / "release-check"
-BUILD = ("python -m tools.lab build",)
+BUILD = (run.BUILD,)
 REAL_OVNKUBE = " ".join(f"tests/ovn/test_{name}.py" for name in ("path", "verify", "primary_network", "ovnkube"))
 WITHOUT_THEM = " ".join(f"--ignore={path}" for path in REAL_OVNKUBE.split()[:-1])
 

@@ -24,13 +24,8 @@ CORES = os.cpu_count() or 2
 BY_FILE = "--dist loadfile --no-loadscope-reorder"
 RESULTS = Path(".pytest_cache")
 REPORT = RESULTS / "results.xml"
-CLUSTER = Path("tests/cluster")
-CORE_TESTS = {CLUSTER / f"test_{part}.py" for part in ("crd", "tenant", "conditions", "foreign", "pool", "removal")}
-"""The core tests on real control planes, which `make test` runs.
-
-They cover syncing, tenant outages, credentials, foreign objects, the pool and deletion.
-"""
-OTHER_TESTS = set(CLUSTER.glob("test_*.py")) - CORE_TESTS
+BUILD = f"env {binaries.OLDEST_KUBERNETES}={binaries.NEWEST} python -m tools.lab build"
+"""Builds every Go program that a test needs."""
 
 
 @dataclass(frozen=True)
@@ -46,10 +41,6 @@ class Phase:
     long: bool = False
 
 
-def _join_paths(paths):
-    return " ".join(sorted(map(str, paths)))
-
-
 PHASES = {
     "test": (
         Phase("linters, types, layers", before=("make --no-print-directory lint",)),
@@ -57,7 +48,7 @@ PHASES = {
         Phase(
             "two real clusters",
             before=("rm -rf .pytest_cache/rbac-audit", f"python -m tools.lab build {' '.join(binaries.NEEDED)}"),
-            tests=f"-n 4 {BY_FILE} {_join_paths(CORE_TESTS)}",
+            tests=f"-n 3 {BY_FILE} -m 'core and not exhaustive' tests/cluster",
         ),
     ),
     "more": (
@@ -67,13 +58,13 @@ PHASES = {
             "properties, with many random cases",
             tests=f"-n {CORES + 1} -m hypothesis --hypothesis-profile=many tests/unit tests/wire",
             # These tests do not depend on timing, and the image builds alone would leave all but one core idle.
-            background=("python -m tools.lab build", "python -m tests.prebuild"),
+            background=(BUILD, "python -m tests.prebuild"),
             long=True,
         ),
         Phase(
             "two real clusters, and installed by Helm, OLM and by hand",
-            before=("python -m tools.lab build",),
-            tests=f"-n 4 {BY_FILE} tests/install {_join_paths(OTHER_TESTS)} tests/lab",
+            before=(BUILD,),
+            tests=f"-n 4 {BY_FILE} -m 'not core or exhaustive' tests/install tests/cluster tests/lab",
         ),
         Phase(
             "the images, alone and under a real kubelet, and the page of `gather` in a browser",
@@ -161,8 +152,7 @@ def _call(command):
 
 
 def _argv(command):
-    program, *arguments = command.split()
-    return [sys.executable if program == "python" else program, *arguments]
+    return [sys.executable if word == "python" else word for word in command.split()]
 
 
 def _pytest(args, report):

@@ -12,9 +12,9 @@ from dpu_operator import cli
 from dpu_operator.kube.client import Cluster, Unreachable
 from tests.cluster import health
 from tests.cluster.spaces import is_observed
-from tools.lab.cluster import kwok
 from tools.lab.cluster.client import ApiError, Client
 from tools.lab.cluster.kubeconfig import Access
+from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG, PODS_SECRET, SECRET, config
 from tools.lab.tenant.credentials import HOSTS, VERSION
@@ -234,6 +234,6 @@ def test_stolen_dpu_is_shut_out(added, add_tenant):
         added.wait_condition("TenantCredentialsValid", "True", namespace=SPACE)
     finally:
         addresses = {each["type"]: each["address"] for each in node["status"]["addresses"]}
-        kwok.add_nodes(infra.admin, [kwok.dpu_node(DPUS[2], addresses["InternalIP"])])
-        kwok.wait_nodes_ready(infra.admin, DPUS)
+        simulated_nodes.add_nodes(infra.admin, [simulated_nodes.dpu_node(DPUS[2], addresses["InternalIP"])])
+        simulated_nodes.wait_nodes_ready(infra.admin, DPUS)
         map_dpu(added, DPUS[2], HOSTS[2])

@@ -11,14 +11,16 @@ import pytest
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from tests.cluster import health
-from tools.lab.cluster import kwok
 from tools.lab.cluster.client import name_of
+from tools.lab.kubelets import faults, simulated_nodes
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import OPERATOR
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs import binaries
 from tools.programs.waiting import slowness
+
+pytestmark = pytest.mark.core
 
 DOCUMENTED_SECONDS = 5.0
 """Seconds within which a condition must reflect the start or end of an outage."""
@@ -178,6 +180,7 @@ def test_slow_tenant_is_not_unreachable(stage):
     assert stage.conditions()[UNREACHABLE]["lastTransitionTime"] == mark
 
 
+@pytest.mark.exhaustive
 def test_survives_tenant_api_server_restart(stage):
     before = copies(stage)
     stage.lab.tenant.restart_api()
@@ -189,6 +192,7 @@ def test_survives_tenant_api_server_restart(stage):
     health.wait_healthy(stage)
 
 
+@pytest.mark.exhaustive
 def test_survives_infra_api_server_restart(stage):
     running, before = stage.process.process, copies(stage)
     stage.lab.infra.restart_api()
@@ -272,12 +276,12 @@ def test_copy_is_deleted_only_after_list_confirms(stage):
 
 
 def test_ovnkube_ready_follows_pod_readiness(stage):
-    kwok.hold(stage.lab.infra.admin, "tenant-1", "ovnkube-node")
+    faults.hold(stage.lab.infra.admin, "tenant-1", "ovnkube-node")
     found = stage.wait_condition("OvnKubeReady", "False", reason="NoPodReady")
     assert "None of 3 pods" in found["message"]
     stage.wait_condition("Available", "False", reason="NoPodReady")
     assert stage.conditions()["Degraded"]["status"] == "False"  # starting pods are not a fault yet
-    kwok.release(stage.lab.infra.admin, "tenant-1", "ovnkube-node")
+    faults.release(stage.lab.infra.admin, "tenant-1", "ovnkube-node")
     assert "All 3 pods" in stage.wait_condition("OvnKubeReady", "True")["message"]
     stage.wait_condition("Available", "True")
 
@@ -356,7 +360,7 @@ def report(stage, node, state=State.READY, message="", **changes):
         "config_hash": HostConfig.from_spec(stage.resource()["spec"]["hostConfig"]).config_hash(),
         "boot_id": item["status"]["nodeInfo"]["bootID"],
         "time": dt.datetime.now(dt.UTC),
-        "version": kwok.SIMULATED_AGENT,
+        "version": simulated_nodes.SIMULATED_AGENT,
     }
     node_report = NodeReport(state, message, **(facts | changes))
     stage.lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": node_report.to_annotations()}})

@@ -19,6 +19,8 @@ from tools.lab.cluster.openshift import wait_established
 from tools.lab.operator_run import namespace
 from tools.programs import directories
 
+pytestmark = pytest.mark.core
+
 CHART = directories.REPOSITORY / "charts" / "dpu-network-operator"
 CRD = CHART / "crd" / "ovnkubeconfigs.dpu.openshift.io.yaml"
 KIND = "dpu.openshift.io/v1/OVNKubeConfig"

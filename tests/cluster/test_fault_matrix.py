@@ -1,6 +1,6 @@
 """Each thing that a host's network depends on fails in turn. `explain`, the exit codes and an alert must show it.
 
-Both API servers, their DaemonSet controllers and Prometheus are real, and kwok plays the kubelets. Grace periods are
+Both API servers, their DaemonSet controllers and Prometheus are real, and the kubelets are simulated. Grace periods are
 skipped by backdating the objects. The alerts are the shipped ones with shorter delays, which `test_alerts.py` checks.
 """
 
@@ -21,8 +21,10 @@ from tests.cluster.test_conditions import report
 from tests.cluster.test_root_cause import dpus_revoked
 from tests.unit.agent import worlds
 from tests.unit.cards import card
-from tools.lab.cluster import kwok, mco_rules
+from tools.lab.cluster import mco_rules
 from tools.lab.cluster.client import name_of, namespace_of
+from tools.lab.kubelets import faults, simulated_nodes
+from tools.lab.kubelets.runner import start_kubelets, stop_kubelets
 from tools.lab.lab import DPUS
 from tools.lab.tenant.credentials import HOSTS
 from tools.lab.tenant.tenant import NAMESPACE
@@ -47,13 +49,13 @@ def backdate(admin, node):
 
 
 def switch_off(admin, node):
-    kwok.set_node_ready(admin, node, ready=False)
+    faults.set_node_ready(admin, node, ready=False)
     backdate(admin, node)
 
 
 def crash(admin, namespace, app, node):
     (pod,) = admin.list("v1/Pod", namespace, labels=f"app={app}", fields=f"spec.nodeName={node}")
-    admin.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {kwok.FAIL: CRASH}}}, namespace)
+    admin.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {faults.FAIL: CRASH}}}, namespace)
 
 
 def kill_operator(stage):
@@ -85,7 +87,7 @@ def register_host_again(stage):
     metadata = {
         "name": HOST,
         "labels": {key: value for key, value in labels.items() if key.startswith("kubernetes.io/")},
-        "annotations": {mco_rules.CURRENT: "rendered-dpu-host-5f", kwok.NOT_READY: "true"},
+        "annotations": {mco_rules.CURRENT: "rendered-dpu-host-5f", faults.NOT_READY: "true"},
     }
     admin.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
 
@@ -155,9 +157,9 @@ def tenant_with_daemon_sets(running_lab):
     tenant = running_lab.tenant
     tenant.start_controller_manager("daemonset-controller")
     tenant.start_scheduler()
-    kwok.start_kwok(tenant, all_nodes=True)
+    start_kubelets(tenant, all_nodes=True)
     yield
-    kwok.stop_kwok(tenant)
+    stop_kubelets(tenant)
     for program in ("kube-scheduler", "kube-controller-manager"):
         tenant.stop_program(program)
     for pod in tenant.admin.list("v1/Pod"):
@@ -172,10 +174,10 @@ def prometheus(installed, tmp_path_factory):
 
 def repair(stage):
     infra, tenant = stage.lab.infra.admin, stage.lab.tenant.admin
-    kwok.add_nodes(infra, [kwok.dpu_node(DPU, "198.51.100.32")])
-    kwok.set_node_ready(infra, DPU, ready=True)
+    simulated_nodes.add_nodes(infra, [simulated_nodes.dpu_node(DPU, "198.51.100.32")])
+    faults.set_node_ready(infra, DPU, ready=True)
     for admin in (infra, tenant):
-        for pod in (each for each in admin.list("v1/Pod") if kwok.FAIL in mco_rules.annotations(each)):
+        for pod in (each for each in admin.list("v1/Pod") if faults.FAIL in mco_rules.annotations(each)):
             admin.delete("v1/Pod", name_of(pod), namespace_of(pod), grace=0)
     health.repair(stage)
     health.start_and_wait(stage)

@@ -12,6 +12,8 @@ from tools.lab.cluster.client import Object
 from tools.lab.stage import CONFIG, Stage
 from tools.lab.tenant.tenant import CENTRAL, INTERCONNECT
 
+pytestmark = pytest.mark.core
+
 IMAGE = "registry.example.com/ovnkube:4.13"
 SYNCED, READY, APPLIED = "TenantObjectsSynced", "OvnKubeReady", "MachineConfigApplied"
 
@@ -130,6 +132,7 @@ def test_foreign_object_with_our_name_is_kept_and_reported(scenario, foreign):
 
 
 @pytest.mark.parametrize("foreign", SECRETS, ids=str)
+@pytest.mark.exhaustive
 def test_foreign_secret_is_kept_and_reported(central, foreign):
     _assert_kept_and_reported(central, foreign)
 

@@ -13,8 +13,9 @@ from dpu_operator import cli
 from tests.cluster import health
 from tests.cluster.test_conditions import report
 from tests.unit.operator.commands.gather import planted
-from tools.lab.cluster import kwok, mco_rules
+from tools.lab.cluster import mco_rules
 from tools.lab.cluster.client import name_of
+from tools.lab.kubelets import server
 from tools.lab.lab import DPUS, POOL
 from tools.lab.operator_run import Account
 from tools.lab.stage import TENANT_ROLE
@@ -88,12 +89,12 @@ def secret(stage):
     tenant.patch("apps/v1/DaemonSet", "ovnkube-node-dpu-host", {"metadata": {"annotations": {"lab": texts}}}, OVN)
     made.where = "a log"
     lines = "\n".join(planted.texts(made)).splitlines()
-    kwok.pod_log(stage.lab.infra).write_text(
-        "".join(f"2026-12-21T00:00:00.000000000Z stdout F {line}\n" for line in lines)
+    (stage.lab.infra.folder / server.LOG).write_text(
+        "".join(f"2026-12-21T00:00:00.000000000Z {line}\n" for line in lines)
     )
     made.where = "a response of the agent"
     agent = Agent({"token": made(), "steps": list(planted.texts(made))})
-    kwok.pod_shell(stage.lab.infra).write_text(f"AGENT_PORT={agent.server.server_port}\n")
+    (stage.lab.infra.folder / server.SHELL).write_text(f"AGENT_PORT={agent.server.server_port}\n")
     stage.wait(
         lambda: f"{health.OTHER}lab-secrets" in health.rendered_from(stage),
         "the pool's configuration to contain the secrets",

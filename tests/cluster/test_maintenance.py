@@ -15,9 +15,10 @@ from dpu_shared.node_report import HOST_DRAINED, State
 from dpu_shared.steps import Disruption
 from tests.cluster import health, root_cause
 from tests.cluster.test_conditions import report
-from tools.lab.cluster import kwok, mco_rules
-from tools.lab.cluster.client import ApiError, name_of
+from tools.lab.cluster import mco_rules
+from tools.lab.cluster.client import ApiError, is_ready, name_of
 from tools.lab.cluster.writegate import WriteGate
+from tools.lab.kubelets.runner import start_kubelets, stop_kubelets
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import NAMESPACE, OPERATOR, mint
@@ -31,11 +32,11 @@ SHOP = "shop"
 
 @contextlib.contextmanager
 def controllers_in(tenant):
-    """Run kwok and the disruption controller in the tenant, so that pods start and terminate and budgets work."""
+    """Run kubelets and the disruption controller in the tenant, so that pods start and stop and budgets work."""
     tenant.start_controller_manager("disruption-controller")
-    kwok.start_kwok(tenant, all_nodes=True)
+    start_kubelets(tenant, all_nodes=True)
     yield
-    kwok.stop_kwok(tenant)
+    stop_kubelets(tenant)
     tenant.stop_program("kube-controller-manager")
 
 
@@ -86,7 +87,7 @@ def run_pod(stage, host, name="web-0", **container):
     if admin.find("v1/ServiceAccount", "default", SHOP) is None:
         admin.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": SHOP}})
     admin.create({"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec})
-    eventually(lambda: kwok.is_ready(admin.get("v1/Pod", name, SHOP)), f"the pod {name} to be ready")
+    eventually(lambda: is_ready(admin.get("v1/Pod", name, SHOP)), f"the pod {name} to be ready")
 
 
 def protect(stage):

@@ -16,7 +16,7 @@ from tests.cluster import health, monitoring, test_maintenance, test_upgrade
 from tests.cluster.test_conditions import report
 from tests.cluster.test_hosts import apply_change_when_permitted, hosts, tenant
 from tests.cluster.test_maintenance import drains
-from tools.lab.cluster import kwok
+from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG, config
 from tools.lab.tenant.credentials import HOSTS
@@ -60,14 +60,14 @@ def reboot(stage, evaluated):
     nodes = ((stage.lab.infra.admin, DPU), (stage.lab.tenant.admin, HOST))
     try:
         for admin, node in nodes:
-            kwok.set_node_ready(admin, node, ready=False)
+            faults.set_node_ready(admin, node, ready=False)
         stage.wait_condition("OvnKubeReady", "False", reason="DpuAway")
         report(stage, DPU, time=dt.datetime.now(dt.UTC) - dt.timedelta(minutes=6), version="down")
         stage.wait_condition("HostsConfigured", "False", reason="StaleReport")
         evaluated()
     finally:
         for admin, node in nodes:
-            kwok.set_node_ready(admin, node, ready=True)
+            faults.set_node_ready(admin, node, ready=True)
     evaluated()
     test_maintenance.dpu_returns(stage, DPU)
 
@@ -99,11 +99,11 @@ def test_rollouts_of_the_pool_and_of_ovnkube_are_silent(stage, tmp_path):
         evaluated()
         stage.lab.mco.resume()
         stage.wait_condition("MachineConfigApplied", "True")
-        kwok.hold(admin, "tenant-1", "ovnkube-node")
+        faults.hold(admin, "tenant-1", "ovnkube-node")
         admin.patch(CONFIG, "cluster", {"spec": {"ovnKubeImage": image}}, "tenant-1")
         stage.wait(lambda: image in test_upgrade.images(stage).values(), "the first DPU to be updated")
         evaluated()
-        kwok.release(admin, "tenant-1", "ovnkube-node")
+        faults.release(admin, "tenant-1", "ovnkube-node")
         stage.wait(lambda: test_upgrade.images(stage) == dict.fromkeys(DPUS, image), "all DPUs to be updated", 60)
         stage.wait_condition("OvnKubeReady", "True")
 

@@ -11,6 +11,8 @@ from tools.lab.cluster import mco, mco_rules
 from tools.lab.lab import DPUS, POOL
 from tools.lab.stage import AGENT_IMAGE, CONFIG
 
+pytestmark = pytest.mark.core
+
 APPLIED = "MachineConfigApplied"
 
 
@@ -67,7 +69,11 @@ def set_agent(stage, *, new):
 
 
 @pytest.mark.parametrize(
-    ("change", "file"), [(set_mode, host_config.PATH), (set_agent, AGENT_IMAGE_FILE)], ids=["configuration", "agent"]
+    ("change", "file"),
+    [
+        pytest.param(set_mode, host_config.PATH, id="configuration"),
+        pytest.param(set_agent, AGENT_IMAGE_FILE, id="agent", marks=pytest.mark.exhaustive),
+    ],
 )
 def test_conditions_track_rollout_and_rollback(stage, change, file):
     def reported():

@@ -9,6 +9,8 @@ from tools.lab.cluster.client import name_of
 from tools.lab.lab import DPUS, POOL
 from tools.lab.stage import CONFIG, config
 
+pytestmark = pytest.mark.core
+
 APPLIED = "MachineConfigApplied"
 
 
@@ -80,6 +82,7 @@ def test_removal_waits_for_the_machines(stage):
         assert [each["path"] for each in used] == ["/etc/lab-worker"]
 
 
+@pytest.mark.exhaustive
 def test_namespace_deletion_removes_machine_config(stage):
     """The operator loses its permissions in the namespace before the resource, whose finalizer blocks the deletion."""
     admin = stage.lab.infra.admin
@@ -92,6 +95,7 @@ def test_namespace_deletion_removes_machine_config(stage):
         stage.tenant_namespace(kubeconfig=health.good_kubeconfig(stage))
 
 
+@pytest.mark.exhaustive
 def test_removal_completes_without_the_tenant(stage):
     stage.lab.tenant.network().set("cut")
     stage.wait_condition("TenantClusterApiServerUnreachable", "True")
@@ -115,11 +119,13 @@ def test_paused_pool_blocks_removal_until_skipped(stage):
     wait_gone(stage)
 
 
+@pytest.mark.exhaustive
 def test_removal_completes_without_the_pool(poolless):
     delete(poolless)
     wait_gone(poolless)
 
 
+@pytest.mark.exhaustive
 def test_removal_resumes_after_restart(idle):
     stage, admin = idle, idle.lab.infra.admin
     health.start_and_wait(stage)
@@ -133,6 +139,7 @@ def test_removal_resumes_after_restart(idle):
     wait_gone(stage, 60)
 
 
+@pytest.mark.exhaustive
 def test_deletion_while_stopped_is_handled_on_start(idle):
     health.start_and_wait(idle)
     idle.process.terminate()

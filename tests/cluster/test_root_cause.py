@@ -13,7 +13,7 @@ from dpu_shared.node_report import State
 from tests.cluster import health, root_cause
 from tests.cluster.test_conditions import report
 from tools.lab import breakage
-from tools.lab.cluster import kwok
+from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG, PODS_SECRET, SECRET, TENANT_ROLE, config
 from tools.lab.tenant.credentials import PODS
@@ -119,7 +119,7 @@ FAULTS = {
     "the pool can't be rendered": (pool("render-fail"), ("could not merge 98-other", "Fix the MachineConfig")),
     "a machine is degraded": (pool("degrade"), ("could not merge 98-other", "machine-config-daemon")),
     "the pods don't get ready": (
-        lambda stage: kwok.hold(stage.lab.infra.admin, "tenant-1", "ovnkube-node"),
+        lambda stage: faults.hold(stage.lab.infra.admin, "tenant-1", "ovnkube-node"),
         ("are not ready yet",),
     ),
     "a host's name is mistyped": (note(tenant_node="dpu-hots-0"), ("dpu-hots-0", "Correct the name")),

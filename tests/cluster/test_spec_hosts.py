@@ -110,12 +110,12 @@ def site(idle):
 
 @contextmanager
 def simulated_probes(site, error):
-    """Report the verification's pods as a kubelet would. `error[0]` is what the check `worker` reports."""
+    """Complete the verification's client pods. `error[0]` is what the check `worker` reports."""
     stop = threading.Event()
 
     def status_of(pod):
         if name_of(pod).endswith("server"):
-            return {"phase": "Running", "podIP": "10.128.0.9"}
+            return None
         checks = json.loads(pod["spec"]["containers"][0]["command"][-3])
         results = {name: {"error": error[0]} if name == "worker" and error[0] else {} for name in checks}
         state = {"terminated": {"exitCode": 0, "message": json.dumps(results)}}
@@ -125,7 +125,7 @@ def simulated_probes(site, error):
     def simulate():
         while not stop.wait(0.2):
             for pod in site.tenant.list("v1/Pod", labels=LABEL):
-                if not (status := status_of(pod)).keys() <= pod["status"].keys():
+                if pod["status"]["phase"] == "Running" and (status := status_of(pod)):
                     site.tenant.patch("v1/Pod", name_of(pod), {"status": status}, namespace_of(pod), "status")
 
     thread = threading.Thread(target=simulate)

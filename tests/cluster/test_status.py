@@ -5,7 +5,7 @@ import json
 
 from dpu_operator import cli
 from tests.cluster.test_conditions import report
-from tools.lab.cluster import kwok
+from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS
 
 
@@ -23,7 +23,7 @@ def test_status_lists_dpus_and_explain_finds_cause(stage, capsys):
     assert [line.split()[:5] for line in out.splitlines()[1:]] == [
         ["tenant-1/cluster", dpu, f"dpu-host-{index}", "Ready", "Ready"] for index, dpu in enumerate(DPUS)
     ]
-    kwok.set_node_ready(stage.lab.infra.admin, DPUS[1], ready=False)
+    faults.set_node_ready(stage.lab.infra.admin, DPUS[1], ready=False)
     try:
         code, out = run_command(stage, capsys, "status", "--unwell", "-o", "json")
         assert code == 3
@@ -33,7 +33,7 @@ def test_status_lists_dpus_and_explain_finds_cause(stage, capsys):
             assert code == 3
             assert f"First cause: Node {DPUS[1]} is not Ready: held by the lab." in out
     finally:
-        kwok.set_node_ready(stage.lab.infra.admin, DPUS[1], ready=True)
+        faults.set_node_ready(stage.lab.infra.admin, DPUS[1], ready=True)
 
 
 def test_pod_without_virtual_function_is_reported(stage, capsys):

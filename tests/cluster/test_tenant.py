@@ -14,6 +14,8 @@ from tools.lab.tenant.credentials import PODS, user_name
 from tools.lab.tenant.tenant import CENTRAL, INTERCONNECT, NAMESPACE
 from tools.programs.waiting import slowness
 
+pytestmark = pytest.mark.core
+
 DOCUMENTED_SECONDS = 5.0
 VALID, UNREACHABLE, SYNCED = "TenantCredentialsValid", "TenantClusterApiServerUnreachable", "TenantObjectsSynced"
 DAEMON_SET = "apps/v1/DaemonSet"
@@ -136,6 +138,7 @@ def test_revoked_token_is_reported_until_replaced(stage):
     health.wait_healthy(stage)
 
 
+@pytest.mark.exhaustive
 def test_tenant_with_unknown_ca_is_not_trusted(stage):
     before = versions(stage)
     stage.lab.credentials.swap_ca()
@@ -230,6 +233,7 @@ def certificates(stage):
     return admin.find("v1/ConfigMap", "ovn-ca", "tenant-1"), admin.find("v1/Secret", "ovn-cert", "tenant-1")
 
 
+@pytest.mark.exhaustive
 def test_certificates_are_copied_only_for_central(stage):
     tenant, admin = stage.lab.tenant.admin, stage.lab.infra.admin
     assert certificates(stage) == (None, None)
@@ -282,6 +286,7 @@ def tenant_release(stage, release):
         stage.lab.tenant.admin.patch(DAEMON_SET, name, {"metadata": {"annotations": {RELEASE: release}}}, NAMESPACE)
 
 
+@pytest.mark.exhaustive
 def test_unsupported_release_rolls_out_nothing(stage):
     admin = stage.lab.infra.admin
     health.delete_resource(stage)
@@ -299,6 +304,7 @@ def test_unsupported_release_rolls_out_nothing(stage):
     health.wait_healthy(stage)
 
 
+@pytest.mark.exhaustive
 def test_change_to_unsupported_release_keeps_pods(stage):
     before = versions(stage)
     tenant_release(stage, "4.16.21")

@@ -9,10 +9,10 @@ import yaml
 from dpu_operator import cli
 from tests.cluster import root_cause
 from tests.cluster.test_conditions import report
-from tools.lab.cluster import kwok
-from tools.lab.cluster.client import name_of
+from tools.lab.cluster.client import is_ready, name_of
 from tools.lab.cluster.informer import Informer
 from tools.lab.cluster.mco import POOL as POOL_KIND
+from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS, POOL
 from tools.lab.operator_run import operator_environment
 from tools.lab.stage import config
@@ -38,7 +38,7 @@ class Pods:
     def ready(self):
         """Return the pods that are ready and not terminating."""
         pods = self._informer.items().values()
-        return [pod for pod in pods if kwok.is_ready(pod) and not pod["metadata"].get("deletionTimestamp")]
+        return [pod for pod in pods if is_ready(pod) and not pod["metadata"].get("deletionTimestamp")]
 
     @contextlib.contextmanager
     def watched(self):
@@ -177,7 +177,7 @@ def test_failed_dpu_stops_the_rollout(stage, tenant, capsys):
     admin = stage.lab.infra.admin
     assert releases(stage, capsys) == dict.fromkeys(DPUS, "4.20.3")
     infra(stage, "4.21.0")
-    kwok.fail(admin, SPACE, OURS, CRASH_MESSAGE)
+    faults.fail(admin, SPACE, OURS, CRASH_MESSAGE)
     tenant.hosts("4.21.0")
     tenant.nodes("4.21.0")
     found = stage.wait_condition("OvnKubeReady", "False", reason="RolloutStopped")
@@ -203,7 +203,7 @@ def test_failed_dpu_stops_the_rollout(stage, tenant, capsys):
     wait_for_message(stage, "control plane has release 4.21.0 already")
     assert [node for node, image in images(stage).items() if image == infra_image("4.21.0")] == [lost]
 
-    kwok.recover(admin, SPACE, OURS)
+    faults.recover(admin, SPACE, OURS)
     all_run(stage, "4.21.0")
     stage.wait_condition("Degraded", "False")
 
@@ -211,9 +211,7 @@ def test_failed_dpu_stops_the_rollout(stage, tenant, capsys):
 def ready_with(stage, release):
     """Return our ready pods that run a release."""
     pods = stage.lab.infra.admin.list("v1/Pod", SPACE, labels="app=ovnkube-node")
-    return [
-        pod for pod in pods if pod["spec"]["containers"][-1]["image"] == infra_image(release) and kwok.is_ready(pod)
-    ]
+    return [pod for pod in pods if pod["spec"]["containers"][-1]["image"] == infra_image(release) and is_ready(pod)]
 
 
 def dpus_on_release(stage, release):
@@ -233,7 +231,7 @@ def test_failed_canary_stops_parallel_rollout(stage, tenant):
     try:
         stage.wait(lambda: max_unavailable(stage) == 2, "the pool's maxUnavailable to apply")
         infra(stage, "4.21.0")
-        kwok.fail(admin, SPACE, OURS, CRASH_MESSAGE)
+        faults.fail(admin, SPACE, OURS, CRASH_MESSAGE)
         tenant.hosts("4.21.0")
         stage.wait(lambda: is_held(stage), "the rollout to be held")
         (lost,) = dpus_on_release(stage, "4.21.0")
@@ -241,7 +239,7 @@ def test_failed_canary_stops_parallel_rollout(stage, tenant):
         wait_for_message(
             stage, f"The rollout has stopped at 1 of 3 DPUs, since {lost} does not come back", "OvnKubeReady"
         )
-        kwok.recover(admin, SPACE, OURS)
+        faults.recover(admin, SPACE, OURS)
         all_run(stage, "4.21.0")
         assert name_of(pod_on(stage, lost)) in pods, "it is not changed again"
         stage.wait(lambda: (is_held(stage), max_unavailable(stage)) == (False, 2), "the idle update strategy")
@@ -260,13 +258,13 @@ def host_ready(stage, dpu, *, ready):
 def test_unready_host_stops_the_rollout(stage, tenant):
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
-    kwok.report_real_ready_time(admin, SPACE, OURS)
+    faults.report_real_ready_time(admin, SPACE, OURS)
     tenant.hosts("4.21.0")
     stage.wait(lambda: ready_with(stage, "4.21.0"), "the first pod to be ready")
     (first,) = dpus_on_release(stage, "4.21.0")
     host_ready(stage, first, ready=False)
     try:
-        kwok.report_instant_ready_time(admin, SPACE, OURS)
+        faults.report_instant_ready_time(admin, SPACE, OURS)
         expected = (
             f"{first}: its pod is ready, but its host {first.replace('dpu', 'dpu-host')} is not Ready in the tenant"
         )
@@ -282,15 +280,15 @@ def test_unready_host_stops_the_rollout(stage, tenant):
 def test_briefly_ready_dpu_stops_the_rollout(stage, tenant):
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
-    kwok.report_real_ready_time(admin, SPACE, OURS)
+    faults.report_real_ready_time(admin, SPACE, OURS)
     tenant.hosts("4.21.0")
     stage.wait(lambda: ready_with(stage, "4.21.0"), "the first pod to be ready")
     (first,) = dpus_on_release(stage, "4.21.0")
-    mark(stage, first, annotations={kwok.FAIL: CRASH_MESSAGE})
+    mark(stage, first, annotations={faults.FAIL: CRASH_MESSAGE})
     wait_for_message(stage, f"The rollout has stopped at 1 of 3 DPUs, since {first} does not come back", "OvnKubeReady")
     assert dpus_on_release(stage, "4.21.0") == [first]
-    kwok.report_instant_ready_time(admin, SPACE, OURS)
-    mark(stage, first, annotations={kwok.FAIL: None})
+    faults.report_instant_ready_time(admin, SPACE, OURS)
+    mark(stage, first, annotations={faults.FAIL: None})
     all_run(stage, "4.21.0")
 
 
@@ -330,15 +328,15 @@ def test_unready_dpu_is_updated_first(stage, tenant):
     admin = stage.lab.infra.admin
     admin.patch("v1/Node", "dpu-2", {"spec": {"unschedulable": True}})
     try:
-        mark(stage, "dpu-1", annotations={kwok.HOLD: "true"})
+        mark(stage, "dpu-1", annotations={faults.HOLD: "true"})
         stage.wait_condition("OvnKubeReady", "False", reason="SomePodsNotReady")
         infra(stage, "4.21.0")
-        kwok.fail(admin, SPACE, OURS, CRASH_MESSAGE)
+        faults.fail(admin, SPACE, OURS, CRASH_MESSAGE)
         tenant.hosts("4.21.0")
         found = stage.wait_condition("OvnKubeReady", "False", reason="RolloutStopped")
         assert "since dpu-1 does not come back" in found["message"]
         assert [node for node, image in images(stage).items() if image == infra_image("4.21.0")] == ["dpu-1"]
-        kwok.recover(admin, SPACE, OURS)
+        faults.recover(admin, SPACE, OURS)
         all_run(stage, "4.21.0")
     finally:
         admin.patch("v1/Node", "dpu-2", {"spec": {"unschedulable": None}})
@@ -349,8 +347,8 @@ def test_unreachable_dpu_blocks_the_rollout(stage, tenant):
     """Its old pod is deleted, but no kubelet terminates it, so it keeps counting as unavailable."""
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
-    kwok.set_node_ready(admin, "dpu-2", ready=False)
-    mark(stage, "dpu-2", annotations={kwok.HOLD: "true"}, finalizers=["dpu-lab.invalid/nobody-there"])
+    faults.set_node_ready(admin, "dpu-2", ready=False)
+    mark(stage, "dpu-2", annotations={faults.HOLD: "true"}, finalizers=["dpu-lab.invalid/nobody-there"])
     try:
         found = stage.wait_condition("OvnKubeReady", "False", reason="DpuAway")
         assert "dpu-2: its node is not Ready (held by the lab). Bring the DPU back" in found["message"]
@@ -361,7 +359,7 @@ def test_unreachable_dpu_blocks_the_rollout(stage, tenant):
         assert not any(pod_on(stage, node)["metadata"].get("deletionTimestamp") for node in ("dpu-0", "dpu-1"))
     finally:
         mark(stage, "dpu-2", finalizers=None)
-        kwok.set_node_ready(admin, "dpu-2", ready=True)
+        faults.set_node_ready(admin, "dpu-2", ready=True)
     all_run(stage, "4.21.0")
 
 

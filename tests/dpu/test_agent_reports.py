@@ -11,8 +11,8 @@ from dpu_shared.card_report import CardReport, Firmware, FunctionReport, HealthR
 from dpu_shared.node_report import State, believed
 from dpu_shared.steps import Disruption
 from tests.unit.cards import RUNNING, UPDATE
-from tools.lab.cluster import kwok
 from tools.lab.cluster.controlplane import ControlPlane
+from tools.lab.kubelets import simulated_nodes
 from tools.programs.waiting import eventually
 from tools.virtual_dpu.dpu import command, configure, join, ports, quick_start, ready, status, stop
 from tools.virtual_dpu.qemu.vm import FUNCTIONS
@@ -75,7 +75,7 @@ def test_reports_once_joined_and_clock_is_right(vm, infra, tmp_path):
         in command(vm, "status").stdout
     )
     infra.wait_api()
-    infra.admin.create(kwok.dpu_node(NODE, "198.51.100.31"))
+    infra.admin.create(simulated_nodes.dpu_node(NODE, "198.51.100.31"))
     join(vm, infra, NODE, tmp_path / "host")
     assert error(
         vm, "The API server's certificate is not valid yet according to this DPU's clock (2001-01-01"

@@ -12,8 +12,9 @@ from tests.cluster.spaces import is_observed
 from tests.cluster.test_maintenance import GATES, HOSTS, SHOP, cordoned, held, pods_on, run_pod
 from tools.images.archives import agent_archive
 from tools.images.registry_server import digest_of, plain_registry, renamed
-from tools.lab.cluster import kwok
 from tools.lab.cluster.client import name_of
+from tools.lab.kubelets import faults
+from tools.lab.kubelets.runner import start_kubelets
 from tools.lab.lab import DPUS, POOL, Lab
 from tools.lab.stage import Stage, config
 from tools.programs.waiting import eventually, slowness
@@ -121,7 +122,7 @@ def stage(member, tmp_path):
         stage = Stage(lab, tmp_path, env={"RELATED_IMAGE_AGENT": member.image(digest_of(agent_archive()))})
         stage.install()
         stage.tenant_namespace()
-        kwok.start_kwok(lab.tenant, all_nodes=True)
+        start_kubelets(lab.tenant, all_nodes=True)
         lab.tenant.admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
         lab.credentials.install(maintenance=True)
         for node, host in zip(DPUS, HOSTS, strict=True):
@@ -147,7 +148,7 @@ def test_host_is_drained_during_dpu_reboot(member, stage):
     def ovnkube_starts(hold):
         """Hold or release the simulated ovnkube pod, which would otherwise stay ready during the reboot."""
         (pod,) = admin.list("v1/Pod", "tenant-1", labels="app=ovnkube-node", fields=f"spec.nodeName={node}")
-        admin.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {kwok.HOLD: hold}}}, "tenant-1")
+        admin.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {faults.HOLD: hold}}}, "tenant-1")
 
     def reboots(_):
         """Record the state just before the reboot."""

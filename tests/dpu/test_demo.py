@@ -24,5 +24,4 @@ def test_demo_configures_the_virtual_dpu():
     assert done.returncode == 0, done.stdout + done.stderr
     assert "reports Ready: switchdev mode, hardware offload, c1pf0hpf in br-ex" in done.stdout
     assert "the ping passes the same flows" in done.stdout
-    rows = dict(re.findall(r"^  (\w+) +(True|False|Unknown) ", done.stdout, re.MULTILINE))
-    assert (rows["MachineConfigApplied"], rows["HostsConfigured"], rows["Degraded"]) == ("True", "True", "False")
+    assert re.search("tenant-1 +cluster +Ready", done.stdout)

@@ -22,7 +22,7 @@ from tests.install.test_bundle import properties
 from tests.unit.docpages import blocks, page, section
 from tools.images import archives, recipe
 from tools.images.registry_server import Registry, plain_registry
-from tools.programs import binaries, conda, debs, directories
+from tools.programs import binaries, debs, directories, packages
 
 pytestmark = pytest.mark.long
 
@@ -170,7 +170,7 @@ def test_only_the_signing_key_verifies_the_images(publisher):
     sign, verify = (text for _, text in blocks(section(page("install.md"), "### Sign and verify them")))
     # cosign must not reach Sigstore's servers, whatever its defaults are. The registry on loopback needs no proxy.
     offline = "export COSIGN_PASSWORD= HTTPS_PROXY=127.0.0.1:1 HTTP_PROXY=127.0.0.1:1 NO_PROXY= no_proxy= HOME=$PWD"
-    prelude = f"{offline} PATH={conda.program('cosign').parent}:$PATH"
+    prelude = f"{offline} PATH={packages.own_or_packaged('cosign').parent}:$PATH"
     new_key = "rm -f cosign.key cosign.pub; cosign generate-key-pair"
     assert "spdx.dev/Document" in publisher.run(f"{prelude}\n{new_key}\n{sign}\n{verify}")
     with pytest.raises(AssertionError, match="no matching"):

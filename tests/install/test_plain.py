@@ -13,7 +13,9 @@ from tests.install.conftest import opened
 from tests.install.helm import RELEASE
 from tests.install.shell import Shell
 from tests.unit.docpages import blocks, page, section
-from tools.lab.cluster import audit, kwok
+from tools.lab.cluster import audit
+from tools.lab.cluster.client import is_ready
+from tools.lab.kubelets import faults, simulated_nodes
 from tools.lab.stage import CONFIG, config
 
 pytestmark = pytest.mark.long
@@ -56,9 +58,9 @@ def test_tenant_is_served_without_openshift(site, shell):
     wait_healthy(stage)
     assert "dpu-agent" in shell.run(verify)
 
-    kwok.hold(admin, "tenant-1", "dpu-agent")
+    faults.hold(admin, "tenant-1", "dpu-agent")
     stage.wait_condition("MachineConfigApplied", "False", reason="NoPodReady")
-    kwok.release(admin, "tenant-1", "dpu-agent")
+    faults.release(admin, "tenant-1", "dpu-agent")
     wait_healthy(stage)
     note(stage, "labels", **{ROLE: None})
     stage.wait_condition("MachineConfigApplied", "False", reason="NoMachines")
@@ -86,7 +88,9 @@ def test_tenant_is_served_without_openshift(site, shell):
 def report(node):
     """Return the annotations that a DPU's agent would write."""
     now, config_hash = dt.datetime.now(dt.UTC), HostConfig().config_hash()
-    node_report = NodeReport(State.READY, "It is configured.", config_hash, f"boot-{node}", now, kwok.SIMULATED_AGENT)
+    node_report = NodeReport(
+        State.READY, "It is configured.", config_hash, f"boot-{node}", now, simulated_nodes.SIMULATED_AGENT
+    )
     return node_report.to_annotations()
 
 
@@ -106,4 +110,4 @@ def wait_healthy(stage):
 def agents(stage):
     """Return the images of the ready agent pods."""
     pods = stage.lab.infra.admin.list("v1/Pod", "tenant-1", labels="app=dpu-agent")
-    return [pod["spec"]["containers"][0]["image"] for pod in pods if kwok.is_ready(pod)]
+    return [pod["spec"]["containers"][0]["image"] for pod in pods if is_ready(pod)]

@@ -11,8 +11,9 @@ from tests.install.helm import RELEASE
 from tests.install.releases import Agents, Release
 from tests.install.test_docs import ADD_TENANT, DPU_LABELS, reader
 from tests.unit.docpages import code_spans, page, section
-from tools.lab.cluster import kwok, mco
+from tools.lab.cluster import mco
 from tools.lab.cluster.client import name_of
+from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS, POOL
 from tools.lab.tenant.credentials import HOSTS
 
@@ -158,7 +159,7 @@ def wait_until_served(stage, reader):
 
 def add_new_card(stage, dpu, host):
     """Steps 2 and 3 of add-host.md. The Node gets the old card's name, so that the pages' commands still apply."""
-    node = kwok.dpu_node(dpu, f"198.51.100.{131 + DPUS.index(dpu)}")
+    node = simulated_nodes.dpu_node(dpu, f"198.51.100.{131 + DPUS.index(dpu)}")
     assert set(DPU_LABELS) <= node["metadata"]["labels"].keys()
     done = mco.done(stage.lab.infra.admin.get(mco.POOL, POOL)["spec"]["configuration"]["name"])
     node["metadata"]["annotations"] |= {"dpu.openshift.io/tenant-node": host, **done}

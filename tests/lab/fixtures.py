@@ -10,17 +10,20 @@ import pytest
 
 from tests import rbac_audit
 from tools.lab.lab import Lab
+from tools.programs import binaries
 
 _shared = []
 
 
 @pytest.fixture(scope="session")
-def running_lab(tmp_path_factory):
-    """Both clusters, started once per session."""
+def running_lab(request, tmp_path_factory):
+    """Both clusters, started once per session, with the newest Kubernetes if any selected test needs it."""
     if _shared:
         # Another conftest.py has also imported this fixture and owns the lab.
         yield _shared[0]
         return
+    if any(item.get_closest_marker("newest_kubernetes") for item in request.session.items):
+        binaries.require_newest_kubernetes()
     folder = tmp_path_factory.mktemp("lab")
     with Lab(folder) as lab:
         _shared.append(lab)

@@ -162,7 +162,7 @@ def lab(tmp_path):
 def test_full_session_from_up_to_down(lab):
     assert "The lab is up" in lab("up")
     assert len(lab.remaining_processes()) == 13, (
-        "two of etcd, API server, proxy, controllers and scheduler; kwok, mco and hosts"
+        "two of etcd, API server, proxy, controllers and scheduler; kubelets, mco and hosts"
     )
     assert "A lab is already running" in lab("up", code=1)
     check_status(lab.status())

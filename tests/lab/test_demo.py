@@ -1,36 +1,34 @@
-"""`make demo` end to end: its output, regular progress messages, and cleanup."""
+"""`make demo` end to end: its output and its cleanup."""
 
-import itertools
 import os
 import re
 import signal
 import subprocess
 import sys
-import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
 
+from dpu_agent.plan.compose import plan
+from dpu_agent.plan.verdict import verdict
+from tests.unit.agent import worlds
 from tools.lab import demo
+from tools.lab.demo_steps import wrapped
 from tools.programs import binaries, directories, processes
 from tools.programs.waiting import eventually
 
-CONDITIONS = (
-    "MachineConfigApplied",
-    "OvnKubeReady",
-    "TenantClusterApiServerUnreachable",
-    "TenantObjectsSynced",
-    "TenantCredentialsValid",
-    "NodesMapped",
-    "HostsConfigured",
-    "VersionAligned",
-    "Available",
-    "Progressing",
-    "Degraded",
+STORY = (
+    "Simulated: the machines",
+    r"names: \[dpu-host-0, dpu-host-1, dpu-host-2\]",
+    "3 of 3 DPUs run the operator's MachineConfig",
+    r"Event: dpu-0 provides the network of dpu-host-0\.",
+    *(rf"tenant-1/cluster +dpu-{number} +dpu-host-{number} +Ready +Ready" for number in range(3)),
+    r"pod default/web-\S+ runs on dpu-host-\d",
+    r"First cause: dpu-1: The uplink of br-ex has no link",
+    "tenant-1 +cluster +Ready +dpu +True +True +False",
+    "all started processes have stopped",
 )
-LONGEST_SILENCE = 15
-"""The longest allowed gap between output lines, in seconds. The promise is 10; the rest is slack for a busy machine."""
 
 
 @dataclass
@@ -42,7 +40,8 @@ class Run:
     def start(self):
         # A test run in the background may ignore SIGINT, and its children would inherit that.
         argv = ["env", "--default-signal=INT", sys.executable, "-m", "tools.lab.demo"]
-        kept = {key: value for key, value in os.environ.items() if key not in {"KEEP", "COLUMNS", "DPU_LAB_DIR"}}
+        ignored = {"KEEP", "COLUMNS", "DPU_LAB_DIR", binaries.OLDEST_KUBERNETES}
+        kept = {key: value for key, value in os.environ.items() if key not in ignored}
         return subprocess.Popen(
             processes.tied(argv), cwd=directories.REPOSITORY, env=kept | {"TMPDIR": str(self.tmp)},
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
@@ -63,42 +62,32 @@ class Run:
 
 @pytest.fixture
 def run(tmp_path):
-    binaries.find()  # build first, outside the demo's timing
     made = Run(tmp_path)
     yield made
     assert made.remaining_processes() == []
 
 
-def test_demo_shows_all_conditions_and_cleans_up(run):
-    began = time.monotonic()
+def test_demo_tells_its_story_and_cleans_up(run):
     with run.start() as process:
-        assert process.stdout is not None
-        lines = [(time.monotonic() - began, line.rstrip("\n")) for line in process.stdout]
-    text = "\n".join(line for _, line in lines)
+        text = process.communicate()[0]
     assert process.returncode == 0, text
-    times = [0.0, *(when for when, _ in lines)]
-    gaps = [after - before for before, after in itertools.pairwise(times)]
-    assert max(gaps) < LONGEST_SILENCE, text
-    steps = re.findall(r"^ +([0-9.]+) s  (?!…)(.*)$", text, re.MULTILINE)
-    assert len(steps) == 13
-    assert "dpu-0 provides the network of dpu-host-0." in text
-    assert re.search(r"pod default/web-\S+ runs on dpu-host-\d, with a virtual function", text)
-    assert [float(when) for when, _ in steps] == sorted(float(when) for when, _ in steps)
-    assert re.search(r"^NAMESPACE +NAME +STATUS +POOL +MACHINECONFIG +OVNKUBE +UNREACHABLE +AGE$", text, re.MULTILINE)
-    assert re.search(r"^tenant-1 +cluster +Ready +dpu +True +True +False +[\dms]+$", text, re.MULTILINE)
-    rows = dict(re.findall(r"^  (\w+) +(True|False|Unknown) +[A-Z]\w+ {2,}\S", text, re.MULTILINE))
-    assert tuple(rows) == CONDITIONS
-    assert rows.items() >= demo.WANTED.items()
-    assert re.search(r"\brendered-dpu-[0-9a-f]{32}\.$", text, re.MULTILINE), "a name is never split across lines"
-    assert "MachineConfig 99-dpu-dpu-network-operator" in text
-    assert lines[-1][1].endswith("all started processes have stopped")
+    assert re.search(".*".join(STORY), text, re.DOTALL), text
+    lines = [line for line in text.splitlines() if not re.match(r" +\d+ s  ", line)]  # without progress
+    assert len(lines) <= 72, "it fits on two screens"
+    assert max(map(len, lines)) <= 120
     assert list(run.tmp.iterdir()) == []
+
+
+def test_pulled_cable_has_the_real_agents_message():
+    seen = worlds.healthy()
+    netdevs = tuple(replace(each, operstate="down") if each.name == "p0" else each for each in seen.netdevs)
+    assert verdict(plan(replace(seen, netdevs=netdevs))).message == demo.NO_CABLE
 
 
 def test_ctrl_c_stops_all_processes(run):
     with run.start() as process:
         # Interrupt while the API servers start, when many processes run but little state is recorded.
-        eventually(lambda: list(run.tmp.glob("*/tenant/kube-apiserver.pid.json")), "the API servers", timeout=60)
+        eventually(lambda: list(run.tmp.glob("*/tenant/kube-apiserver.pid.json")), "the API servers", timeout=180)
         assert len(run.remaining_processes()) >= 5, "the demo itself, and two of etcd and of the API server"
         process.send_signal(signal.SIGINT)
         text = process.communicate(timeout=60)[0]
@@ -108,14 +97,9 @@ def test_ctrl_c_stops_all_processes(run):
     assert list(run.tmp.iterdir()) == []
 
 
-def test_messages_wrap_between_words():
-    name = "rendered-dpu-fa611897a4824be14be930f97180bcc4"
-    row = {
-        "type": "MachineConfigApplied", "status": "True", "reason": "Applied",
-        "message": f"All 3 machines of pool dpu run {name}.",
-    }  # fmt: skip
-    for width in (40, 80, 100, 120):
-        lines = demo.table([row], width)
-        assert any(name in line for line in lines)
-        assert max(len(line) for line in lines) <= max(width, len(f"      {name}."))
-    assert len(demo.table([row], 200)) == 2, "a header and one row"
+def test_last_column_wraps_between_words(monkeypatch):
+    monkeypatch.setenv("COLUMNS", "40")
+    assert wrapped("ok  pool  It runs rendered-dpu-fa611897a4824be1.").splitlines() == [
+        "ok  pool  It runs",
+        "          rendered-dpu-fa611897a4824be1.",
+    ]

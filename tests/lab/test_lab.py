@@ -10,13 +10,14 @@ import time
 import pytest
 
 from tools.lab import operator_run
-from tools.lab.cluster import audit, kwok
+from tools.lab.cluster import audit
 from tools.lab.cluster.client import ApiError, Client, name_of
-from tools.lab.cluster.controlplane import ControlPlane
+from tools.lab.cluster.kubeconfig import Access
 from tools.lab.cluster.writegate import WriteGate
+from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS
 from tools.lab.tenant.tenant import NAMESPACE
-from tools.programs import binaries, debs, directories, ports, processes
+from tools.programs import binaries, directories, ports, processes
 from tools.programs.waiting import eventually
 
 
@@ -65,36 +66,6 @@ def ready_count(admin, name):
     return int(status.get("numberReady", 0)) if status.get("updatedNumberScheduled") else 0
 
 
-def test_outdated_prebuilt_etcd_is_skipped(tmp_path, monkeypatch, capsys):
-    assert set(binaries.find()) == set(binaries.NEEDED)
-    old = tmp_path / "etcd"
-    old.write_text("#!/bin/sh\necho 'etcd Version: 3.4.23'\n")
-    old.chmod(0o755)
-    monkeypatch.setenv("KUBEBUILDER_ASSETS", str(tmp_path))
-    monkeypatch.setenv("PATH", str(tmp_path))
-    assert binaries.prebuilt("etcd") is None
-    assert "is 3.4.23, and the lab needs 3.5 or newer" in capsys.readouterr().err
-    old.write_text("#!/bin/sh\necho 'etcd Version: 3.6.1'\n")
-    found = binaries.prebuilt("etcd")
-    assert found is not None
-    assert found.origin == "KUBEBUILDER_ASSETS"
-
-
-def test_oldest_accepted_etcd_serves_a_cluster(tmp_path, monkeypatch):
-    etcd = str(debs.unpacked(["etcd-server"], suite="trixie") / "usr/bin/etcd")
-    assert binaries.version("etcd", etcd)[:2] == binaries.MINIMUM["etcd"]
-    monkeypatch.setattr(binaries, "path", {"etcd": etcd, "kube-apiserver": binaries.path("kube-apiserver")}.get)
-    cluster = ControlPlane("infra", tmp_path, controllers=False)
-    try:
-        cluster.start_etcd()
-        cluster.wait_etcd()
-        cluster.start_api()
-        cluster.wait_api()
-        assert name_of(operator_run.namespace(cluster.admin, "stored")) == "stored"
-    finally:
-        cluster.stop()
-
-
 def test_daemon_set_becomes_ready_on_every_dpu(space):
     space.create(daemon_set("plain"))
     eventually(lambda: ready_count(space, "plain") == 3, "3 of 3 ready")
@@ -106,7 +77,7 @@ def test_daemon_set_becomes_ready_on_every_dpu(space):
 def test_pods_are_held_unready_and_released(space):
     space.create(daemon_set("held"))
     eventually(lambda: ready_count(space, "held") == 3, "3 of 3 ready")
-    kwok.hold(space, "lab-test", "held")
+    faults.hold(space, "lab-test", "held")
     eventually(lambda: ready_count(space, "held") == 0, "none ready")
     space.patch(
         "apps/v1/DaemonSet", "held", {"spec": {"template": {"metadata": {"annotations": {"a": "b"}}}}}, "lab-test"
@@ -118,9 +89,37 @@ def test_pods_are_held_unready_and_released(space):
 
     eventually(replaced, "a pod of the new revision")
     assert ready_count(space, "held") == 0
-    kwok.release(space, "lab-test", "held")
+    faults.release(space, "lab-test", "held")
     eventually(lambda: ready_count(space, "held") == 3, "3 of 3 ready again")
-    assert kwok.held(space) == []
+
+
+def test_repair_undoes_the_faults_of_new_pods(lab, space):
+    faults.fail(space, "lab-test", "failing", "out of cheese")
+    space.create(daemon_set("failing"))
+
+    def last_words():
+        pods = space.list("v1/Pod", "lab-test", labels="app=failing")
+        statuses = [status for pod in pods for status in pod["status"].get("containerStatuses", ())]
+        return [status["lastState"]["terminated"]["message"] for status in statuses]
+
+    eventually(lambda: last_words() == ["out of cheese"] * 3, "three crashing pods")
+    lab.repair()
+    eventually(lambda: ready_count(space, "failing") == 3, "3 of 3 ready")
+
+
+def test_kubectl_gets_a_commands_output_and_exit_code(lab, space):
+    space.create(daemon_set("shell"))
+    eventually(lambda: ready_count(space, "shell") == 3, "3 of 3 ready")
+    kubectl = [binaries.path("kubectl"), f"--kubeconfig={lab.infra.admin_kubeconfig}", "-n", "lab-test"]
+    command = ["exec", "daemonset/shell", "-c", "main", "--", "sh", "-c", "echo out; echo error >&2; exit 7"]
+    done = subprocess.run([*kubectl, *command], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout, done.stderr.splitlines()[0]) == (7, "out\n", "error")
+
+
+def test_kubelets_reject_a_client_without_a_certificate(lab):
+    anonymous = Client(Access(f"https://127.0.0.1:{lab.infra.ports.kubelets}", lab.infra.authority.cert))
+    with pytest.raises(OSError, match=r"(?i)certificate|reset|EOF|pipe"):
+        anonymous.request("GET", "/containerLogs/lab-test/pod/main")
 
 
 def test_kubelet_can_write_only_its_own_node(lab):

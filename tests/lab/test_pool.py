@@ -5,8 +5,9 @@ import time
 
 import pytest
 
-from tools.lab.cluster import kwok, mco, mco_rules
+from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import ApiError, Client, name_of
+from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS
 from tools.programs.waiting import eventually
 
@@ -48,9 +49,9 @@ def conditions(lab):
 
 
 def test_pool_follows_node_readiness(lab):
-    kwok.set_node_ready(lab.infra.admin, "dpu-1", ready=False)
+    faults.set_node_ready(lab.infra.admin, "dpu-1", ready=False)
     eventually(lambda: conditions(lab)["Updated"]["status"] == "False", "the pool to notice")
-    kwok.set_node_ready(lab.infra.admin, "dpu-1", ready=True)
+    faults.set_node_ready(lab.infra.admin, "dpu-1", ready=True)
     lab.wait_pool()
 
 

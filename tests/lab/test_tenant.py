@@ -3,8 +3,7 @@
 import pytest
 import yaml
 
-from tools.lab.cluster import kwok
-from tools.lab.cluster.client import ApiError, Client, name_of
+from tools.lab.cluster.client import ApiError, Client, is_ready, name_of
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.tenant.credentials import OPERATOR, PODS
 from tools.lab.tenant.tenant import CENTRAL, INTERCONNECT, NAMESPACE, object_key
@@ -105,7 +104,7 @@ def test_example_tenant_loads_and_restores(lab, folder):
     assert peer["status"]["observedGeneration"] == peer["metadata"]["generation"]
     hosts = admin.list("v1/Node", labels="network.operator.openshift.io/dpu-host=")
     assert sorted(name_of(item) for item in hosts) == ["dpu-host-0", "dpu-host-1", "dpu-host-2"]
-    assert all(kwok.is_ready(item) and not item["spec"].get("taints") for item in hosts)
+    assert all(is_ready(item) and not item["spec"].get("taints") for item in hosts)
     assert (admin.find("v1/Service", "ovnkube-db", NAMESPACE) is not None) == (folder == CENTRAL)
     admin.patch("v1/ConfigMap", "ovnkube-config", {"data": {"extra": "x"}}, NAMESPACE)
     admin.delete("v1/ConfigMap", "ovn-ca", NAMESPACE)

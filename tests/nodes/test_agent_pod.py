@@ -6,7 +6,7 @@ import pytest
 
 from tests.nodes.images import REGISTRY
 from tests.nodes.site import DPU, HOST, SPACE, containers, opened
-from tools.lab.cluster import kwok
+from tools.lab.cluster.client import is_ready
 from tools.lab.nodes.virtual import VirtualNode
 from tools.virtual_dpu import dpu
 from tools.virtual_dpu.image import build
@@ -35,7 +35,7 @@ def test_agent_pod_connects_the_host(site_and_vm):
     vm.join(DPU, lab.infra, lab.registry.port)
     site.add_nodes(lab.infra, infra_0=10)
     site.add_nodes(lab.tenant, dpu_host_0=31)
-    site.wait(lambda: kwok.is_ready(site.infra.find("v1/Node", DPU) or {}), "the virtual DPU to be Ready", EMULATED)
+    site.wait(lambda: is_ready(site.infra.find("v1/Node", DPU) or {}), "the virtual DPU to be Ready", EMULATED)
     site.install(site.images.agent(lab.registry))
     # This image does not exist, so ovnkube-node stays out of the way of the emulated processor.
     site.add_tenant(ovnKubeImage=f"{REGISTRY}/ovnkube:none")

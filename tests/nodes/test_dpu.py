@@ -9,8 +9,7 @@ import pytest
 from tests.nodes.agent_standin import HOST_OFF
 from tests.nodes.images import OVNKUBE_FAULT
 from tests.nodes.site import DPU, HOST, SPACE, containers
-from tools.lab.cluster import kwok
-from tools.lab.cluster.client import name_of
+from tools.lab.cluster.client import is_ready, name_of
 from tools.lab.nodes import join
 
 OVNKUBE = "ovnkube-controller"
@@ -73,7 +72,7 @@ def instead_of_ovnkube(site, dpu):
 
 
 def running_on(site):
-    return [pod["spec"]["nodeName"] for pod in site.tenant.list("v1/Pod", "default") if kwok.is_ready(pod)]
+    return [pod["spec"]["nodeName"] for pod in site.tenant.list("v1/Pod", "default") if is_ready(pod)]
 
 
 def host_is_cordoned(site):
@@ -94,7 +93,7 @@ def test_installation_is_ready(site):
     print(site.shell.run("kubectl get pods -A -o wide; kubectl get okc -A"))
     pods = site.infra.list("v1/Pod")
     assert len(pods) == 4, "the operator, the agent, ovnkube-node and the drain gate"
-    assert all(map(kwok.is_ready, pods))
+    assert all(map(is_ready, pods))
     assert {each["restartCount"] for pod in pods for each in containers(pod).values()} == {0}
     assert [pod["spec"]["nodeName"] for pod in site.operator_pods()] == ["infra-0"]
     checked = site.shell.run("dpu-operator check -f tenant-1.yaml")
@@ -203,7 +202,7 @@ def test_dpu_that_is_shut_down_is_not_available(site, dpu):
         assert site.conditions()["OvnKubeReady"]["status"] == "False"
         dpu.boot()
         site.wait_ready()
-        site.wait(lambda: [kwok.is_ready(pod) for pod in gates_with_finalizer()] == [True], "one gate, which runs")
+        site.wait(lambda: [is_ready(pod) for pod in gates_with_finalizer()] == [True], "one gate, which runs")
     assert len(site.pods(GATE)) <= 2, "no gate was started during the shutdown"
     assert "OvnKubeFailing" not in reasons(versions, "OvnKubeReady") | reasons(versions, "Degraded")
     assert not host_is_cordoned(site)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.lab.cluster import kwok
+from tools.lab.cluster.client import is_ready
 from tools.lab.nodes import cgroups, join, network, power, system
 from tools.lab.nodes.lab import node_lab, prepare
 from tools.lab.nodes.virtual import VirtualNode
@@ -61,7 +61,7 @@ def test_pod_returns_after_a_power_cut_and_machine_is_unchanged(tmp_path):
 
         def runs(restarts):
             pod = admin.get("v1/Pod", "pause", "default")
-            return kwok.is_ready(pod) and pod["status"]["containerStatuses"][0]["restartCount"] == restarts
+            return is_ready(pod) and pod["status"]["containerStatuses"][0]["restartCount"] == restarts
 
         eventually(lambda: runs(0), "the pod to run", timeout=60, on_timeout=node.journal)
         assert node.sh("find /proc/sys/vm /proc/sys/kernel/panic -type f -writable") == ""
@@ -117,7 +117,7 @@ def test_node_runs_on_cgroups_v2(tmp_path):
         admin.create(POD)
 
         def runs():
-            return kwok.is_ready(admin.get("v1/Pod", "pause", "default"))
+            return is_ready(admin.get("v1/Pod", "pause", "default"))
 
         eventually(runs, "the pod to run", timeout=600, on_timeout=lambda: vm.journal("power"))
         assert "kubepods" in vm.sh("ls /sys/fs/cgroup/system.slice/dpu-lab-*-inner")

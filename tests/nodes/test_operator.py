@@ -7,8 +7,7 @@ import pytest
 from tests.install.helm import RELEASE
 from tests.nodes.images import REGISTRY
 from tests.nodes.site import SPACE, containers
-from tools.lab.cluster import kwok
-from tools.lab.cluster.client import name_of
+from tools.lab.cluster.client import is_ready, name_of
 from tools.lab.stage import CONFIG
 
 pytestmark = pytest.mark.long
@@ -47,7 +46,7 @@ def test_failing_operator_is_not_ready_and_stops(site):
     site.upgrade(f"--set images.operator={REGISTRY}/dpu-operator@{broken}")
     pod = site.wait(lambda: (now := leader(site)) != before and now, "the broken operator to lead")
     site.wait(lambda: "broken on purpose" in log(site, pod), "its error")
-    site.wait(lambda: not kwok.is_ready(site.infra.get("v1/Pod", pod, RELEASE)), "its pod not to be ready")
+    site.wait(lambda: not is_ready(site.infra.get("v1/Pod", pod, RELEASE)), "its pod not to be ready")
 
     with site.history("v1/Pod", RELEASE) as versions:
         site.upgrade("--wait", f"--set images.operator={REGISTRY}/dpu-operator@{working}")

@@ -1,6 +1,7 @@
 """Run the benchmark of another commit on this machine, for a before-and-after comparison."""
 
 import json
+import os
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -10,7 +11,7 @@ from typing import Any
 
 from tools.bench.environment import say
 from tools.bench.figures import TARGETS
-from tools.programs import directories
+from tools.programs import binaries, directories
 from tools.programs.errors import LabError
 
 
@@ -27,6 +28,15 @@ class Base:
         self._clone = clone
         self._switches = switches
         self.found: dict[str, Any] = {"commit": commit, "broken": {}} | {program: {"raw": {}} for program in TARGETS}
+
+    def share_programs(self) -> None:
+        """Make the commit's lab run the same control plane as this checkout's, which it might build otherwise."""
+        folder = self._clone.with_name("programs")
+        if not folder.exists():
+            folder.mkdir()
+            for name, binary in binaries.find().items():
+                (folder / name).symlink_to(binary.path)
+            os.environ["KUBEBUILDER_ASSETS"] = str(folder)
 
     def measure(self, part: str, *options: str) -> None:
         """Run one part and add its results.

@@ -19,9 +19,10 @@ from typing import Any, Self
 from tools.bench import process
 from tools.bench.sides import COPIES, Side
 from tools.bench.trail import Trail, requests_in_window
-from tools.lab.cluster import kwok, mco
+from tools.lab.cluster import mco
 from tools.lab.cluster.client import Object
 from tools.lab.cluster.kubeconfig import Access
+from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS, POOL, Lab
 from tools.lab.operator_run import namespace
 from tools.lab.stage import CONFIG, Stage, config
@@ -49,8 +50,7 @@ def say(text: str) -> None:
 class Environment:
     """Context manager that starts and stops the lab with a running operator.
 
-    With `many_nodes`, node leases are disabled. A thousand nodes renewing theirs every ten seconds would saturate the
-    API server on the few shared CPUs. Also, kwok sometimes misses a pod that is created before its node's first lease.
+    With `many_nodes`, the control planes may use more memory.
     """
 
     def __init__(self, *, many_nodes: bool = False) -> None:
@@ -58,7 +58,6 @@ class Environment:
         self.lab = Lab(self.folder / "lab")
         self.infra, self.tenant = self.lab.infra, self.lab.tenant
         if many_nodes:
-            self.infra.node_lease, self.infra.kwok_workers = 0, 32
             self.infra.memory = self.tenant.memory = "6GiB"
         self.admin = self.infra.admin
         self.stage = Stage(self.lab, self.folder, env=_more_environment())
@@ -123,7 +122,9 @@ class Environment:
         label = {f"bench.invalid/{space}": ""}
         self.prepare_namespace(space)
         dpu, address = f"{space}-dpu", f"198.51.100.{100 + number}"
-        kwok.add_nodes(self.admin, [kwok.node(dpu, address, {"network.operator.openshift.io/dpu": "", **label})])
+        simulated_nodes.add_nodes(
+            self.admin, [simulated_nodes.node(dpu, address, {"network.operator.openshift.io/dpu": "", **label})]
+        )
         self._map(dpu, HOSTS[number % len(HOSTS)])
         self.admin.apply(mco.pool(space, {"matchLabels": label}, ["worker", space]))
         self.create(space, pool=space, **spec)

@@ -11,8 +11,9 @@ from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import TIME, NodeReport, State
 from tools.bench import process, views
 from tools.bench.environment import TENANT_NODE, Environment, say
-from tools.lab.cluster import kwok, mco
+from tools.lab.cluster import mco
 from tools.lab.cluster.client import Client, Object, name_of
+from tools.lab.kubelets import simulated_nodes
 from tools.lab.machines import add_host, address
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs.ports import free_port
@@ -135,7 +136,9 @@ class Fleet:
         return bool(status.get("dpus", {}).get("total") == dpus)
 
     def _dpu(self, space: str, dpu: str, index: int) -> Object:
-        node = kwok.node(dpu, address(10, index), {"network.operator.openshift.io/dpu": "", views.LABEL: space})
+        node = simulated_nodes.node(
+            dpu, address(10, index), {"network.operator.openshift.io/dpu": "", views.LABEL: space}
+        )
         # Mark the node as up to date: the lab's machine-config-operator would need minutes for a thousand nodes.
         done = mco.done(self._configurations[space])
         node["metadata"]["annotations"] |= {TENANT_NODE: f"{dpu}-host"} | self.report(dpu) | done

@@ -52,6 +52,8 @@ def measure(parts: list[str], *, quick: bool, dpus: int | None = None, base: Bas
         _measure(chosen, results, quick=quick, dpus=dpus)
     else:
         for part in chosen:
+            if part not in (*AGENT_PARTS, PLAN):
+                base.share_programs()
             base.measure(part, *([f"--dpus={dpus}"] if dpus and part == FLEET else []))
             _measure([part], results, quick=quick, dpus=dpus)
     return {

@@ -13,7 +13,7 @@ from pathlib import Path
 from dpu_shared import __version__
 from tools.images import contents, recipe
 from tools.images.recipe import AGENT, OPERATOR, Recipe
-from tools.programs import artifacts, conda, directories
+from tools.programs import artifacts, directories, packages
 from tools.programs.errors import LabError
 
 _SHOWN = 6
@@ -52,7 +52,9 @@ def _built(image: Recipe, options: Sequence[str]) -> str:
 def _write_sbom(archive: Path, program: str, target: Path) -> None:
     scan = ("scan", f"oci-archive:{archive}", f"--source-name={program}", f"--source-version={_version()}")
     offline = {"SYFT_CHECK_FOR_APP_UPDATE": "false"}
-    artifacts.step(f"writing {target}", [conda.program("syft"), *scan, f"--output=spdx-json={target}"], env=offline)
+    artifacts.step(
+        f"writing {target}", [packages.own_or_packaged("syft"), *scan, f"--output=spdx-json={target}"], env=offline
+    )
 
 
 def _version() -> str:

@@ -3,7 +3,6 @@
 import argparse
 import json
 import os
-import shutil
 import signal
 import sys
 from collections.abc import Sequence
@@ -13,7 +12,7 @@ from typing import Any
 from tools.lab import breakage, machines
 from tools.lab.cluster.client import ApiError
 from tools.lab.cluster.mco import POOL as POOL_KIND
-from tools.lab.demo_steps import DemoHooks, Steps, start_operator
+from tools.lab.demo_steps import DemoHooks, Steps, configure_dpus, start_operator
 from tools.lab.lab import DPUS, POOL, Lab
 from tools.lab.stage import Stage
 from tools.programs import binaries, directories, processes
@@ -23,7 +22,7 @@ PROGRAMS = (*binaries.NEEDED, *binaries.ON_DEMAND)
 MOST_HOSTS = 100
 EPILOG = """\
 getting started:
-  dpu-lab up                                 start both clusters (15 s; the first run takes minutes to build them)
+  dpu-lab up                                 start both clusters (the first run downloads their programs)
   dpu-lab up --operator                      the same with a running operator, ready for `dpu-operator hosts`
   dpu-lab kubectl infra get nodes,mcp        the infra cluster: three DPUs and their pool
   dpu-lab kubectl tenant get nodes           the tenant cluster, whose hosts are ordinary workers
@@ -34,7 +33,8 @@ getting started:
 The operator reaches both clusters through the lab's proxies; `dpu-lab kubectl` bypasses them, so that you can watch
 the effects of a network fault.
 state: $DPU_LAB_DIR or ~/.cache/dpu-network-operator/lab.
-binaries: $KUBEBUILDER_ASSETS, PATH, or built into $DPU_LAB_CACHE or ~/.cache/dpu-network-operator.
+programs: from $KUBEBUILDER_ASSETS or PATH, or else kept in $DPU_LAB_CACHE or ~/.cache/dpu-network-operator.
+  They are packages of conda-forge and Debian; DPU_LAB_KUBERNETES=1.36 builds that newer version from source.
 exit codes: 0 success, 1 failure, 2 invalid command line"""
 
 WAYS = {
@@ -60,7 +60,7 @@ def parser() -> argparse.ArgumentParser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     verbs = top.add_subparsers(dest="verb", required=True, metavar="VERB")
-    build = verbs.add_parser("build", help="find or build the programs that the lab runs, and print their paths")
+    build = verbs.add_parser("build", help="download or build the programs that the lab runs, and print their paths")
     build.add_argument(
         "programs", nargs="*", type=_program, metavar="PROGRAM", help=f"any of {', '.join(PROGRAMS)}; default: all"
     )
@@ -161,7 +161,9 @@ def up(args: argparse.Namespace) -> int:
         if with_hosts:
             lab.start_hosts(machines.add(lab, args.hosts), timeout=30 + 5 * args.hosts)
         if args.operator:
-            start_operator(Stage(lab, folder, detach=True), Steps(), DemoHooks(args.hosts))
+            stage, steps, hooks = Stage(lab, folder, detach=True), Steps(), DemoHooks(args.hosts)
+            start_operator(stage, steps, hooks)
+            configure_dpus(stage, steps, hooks)
     except BaseException:
         # Ignore a second Ctrl-C, which would leave part of the lab running.
         signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -172,7 +174,6 @@ def up(args: argparse.Namespace) -> int:
         "stop it with `dpu-lab down`."
     )
     if args.operator:
-        shutil.copy(lab.tenant.admin_kubeconfig, folder / "tenant-admin.kubeconfig")
         print(f"To run the commands in docs/hosts.md:\n  cd {folder}\n  export KUBECONFIG={lab.infra.admin_kubeconfig}")
     return 0
 

@@ -1,48 +1,50 @@
-"""`make demo`: run the operator between two real control planes, up to a pod on a host that its DPU serves.
+"""`make demo`: between two real control planes, the operator hands hosts over to their DPUs and reports a failure.
 
 KEEP=1 leaves everything running. DPU=vm runs one of the DPUs as a virtual machine. The demo also acts as a test: it
-fails if the OVNKubeConfig does not become Available.
+fails if a step does not have its result.
 """
 
-import json
 import os
-import shlex
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import textwrap
-from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from dpu_shared.node_report import State
 from tools.lab import cli
-from tools.lab.cluster import kwok
-from tools.lab.cluster.client import Object, kind_of, name_of
-from tools.lab.demo_steps import CONFIG_FILE, SPACE, TIMEOUT, DemoHooks, Steps, start_operator, wait
-from tools.lab.lab import Lab
+from tools.lab.cluster import openshift
+from tools.lab.cluster.client import Object, is_ready, name_of
+from tools.lab.demo_steps import (
+    CONFIG_FILE,
+    SPACE,
+    TENANT_KUBECONFIG,
+    DemoHooks,
+    Steps,
+    configure_dpus,
+    report,
+    start_operator,
+    wait,
+    wrapped,
+)
+from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs import binaries, directories
 from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
 
-WANTED = {
-    "TenantClusterApiServerUnreachable": "False",
-    "TenantCredentialsValid": "True",
-    "TenantObjectsSynced": "True",
-    "NodesMapped": "True",
-    "VersionAligned": "True",
-    "OvnKubeReady": "True",
-    "MachineConfigApplied": "True",
-    "HostsConfigured": "True",
-    "Available": "True",
-}
-MADE = (
-    "v1/ConfigMap", "v1/Secret", "v1/ServiceAccount", "rbac.authorization.k8s.io/v1/RoleBinding", "apps/v1/DaemonSet",
-    "machineconfiguration.openshift.io/v1/MachineConfig",
-)  # fmt: skip
+SCOPE = (
+    "Real: the operator and its commands, and two Kubernetes control planes with OpenShift's CRDs. Simulated: the "
+    "machines with their kubelets, ovnkube and agents, and OpenShift's machine-config and SR-IOV operators."
+)
+NO_CABLE = (
+    "The uplink of br-ex has no link (p0: no carrier), so the host is cut off from the network. "
+    "Check the cable, the transceiver and the switch port."
+)
+"""What the real agent reports."""
+_IN_TENANT = f"kubectl --kubeconfig {TENANT_KUBECONFIG}"
 
 
 def main() -> int:
@@ -58,10 +60,8 @@ def main() -> int:
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)  # clean up as for Ctrl-C
     try:
-        if not binaries.complete():
-            _show_plan(steps)  # something to read while the control planes are built
         binaries.find()
-        steps.say("the programs are available: etcd, kube-apiserver, kubectl, …")
+        openshift.download()
         folder = _kept_folder() if keep else Path(tempfile.mkdtemp(prefix="dpu-demo-"))
     except KeyboardInterrupt:
         print("\nInterrupted. Nothing had been started.", file=sys.stderr)
@@ -121,115 +121,76 @@ def _end(lab: Lab, stage: Stage, steps: Steps) -> None:
 
 
 def _run_demo(lab: Lab, stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
+    steps.show(wrapped(f"{SCOPE} {hooks.note}") + "\n")
     with steps.waiting("starting two control planes"):
         lab.up()
         lab.start_hosts()
-    steps.say("two control planes are up: infra with three DPUs, and a tenant whose three hosts are ordinary workers")
-    start_operator(stage, steps, hooks)
-    _hand_over(lab, steps)
+        lab.credentials.install(nodes=())  # the operator admits the hosts
+    steps.say("two clusters are up: infra with three DPUs, and a tenant whose three hosts are ordinary workers")
+    # Simulated pods send no traffic that could be verified.
+    start_operator(stage, steps, hooks, hosts={"names": list(HOSTS), "maxUnavailable": 2, "verification": "Disabled"})
+
+    steps.show("\n1. One resource selects the hosts. The tenant's administrator consents to their hand-over.")
+    steps.run(lab, f"cat {CONFIG_FILE}")
+    consent = f"dpu-operator hosts manifests -f {CONFIG_FILE} | {_IN_TENANT} apply --server-side -f -"
+    steps.run(lab, consent, shows_output=False)
+
+    steps.show("\n2. The operator configures the DPUs, and hands each host over to its DPU.")
+    configure_dpus(stage, steps, hooks)
+    _follow_hand_over(stage, steps)
+    steps.run(lab, "dpu-operator status")
+
+    steps.show("\n3. A workload gets a virtual function, and so its network from a DPU.")
     _run_pod(lab, steps)
     hooks.serving(lab, steps)
-    for kind, status in WANTED.items():
-        wait(stage, steps, kind, status)
-    _show(lab, stage.resource(SPACE), hooks.note)
+
+    steps.show(f"\n4. The cable of {DPUS[1]} is pulled.")
+    _fail_and_repair(stage, steps)
 
 
-def _hand_over(lab: Lab, steps: Steps) -> None:
-    """Run the commands of docs/hosts.md, and show the output for the first host."""
-    with steps.waiting("preparing the hosts"):
-        _hosts(lab, "--apply")
-    steps.say("dpu-operator hosts --apply: the tenant has a pool, SR-IOV policies and a network for its hosts")
-    first, *others = HOSTS
-    with steps.waiting(f"handing over {first}"):
-        output = _hosts(lab, "--hand-over", first)
-    steps.say(f"dpu-operator hosts --hand-over {first}:")
-    for line in output.splitlines()[1:]:
-        if not line.startswith("Waiting"):
-            print(" " * 12 + line)
-    with steps.waiting(f"handing over {' and '.join(others)}"), ThreadPoolExecutor() as threads:
-        list(threads.map(lambda host: _hosts(lab, "--hand-over", host), others))
-    steps.say(f"{' and '.join(others)} are handed over, too")
+def _follow_hand_over(stage: Stage, steps: Steps) -> None:
+    """Show the operator's Events about hosts, until it has handed all of them over."""
+    shown: set[str] = set()
+
+    def finished() -> bool:
+        done = stage.conditions(SPACE).get("HostsRolledOut", {}).get("status") == "True"
+        for event in stage.lab.infra.admin.list("v1/Event", SPACE, fields="involvedObject.kind=OVNKubeConfig"):
+            message = event["message"].removeprefix("HostsRolledOut=False: ")
+            if event["reason"] == "HandingOver" and any(host in message for host in HOSTS) and message not in shown:
+                shown.add(message)
+                steps.say(f"Event: {message}")
+        return done
+
+    with steps.waiting("handing the hosts over"):
+        stage.wait(finished, "the hosts to be handed over", timeout=120)
+    wait(stage, steps, "OvnKubeReady")
 
 
 def _run_pod(lab: Lab, steps: Steps) -> None:
-    """Deploy a workload, and move it to a host with the command that `hosts --workload` prints."""
-    kubectl, admin = binaries.path("kubectl"), lab.tenant.admin
+    """Deploy a workload, and move it to a host with `hosts workload`."""
+
+    def on_host() -> Object | None:
+        pods = lab.tenant.admin.list("v1/Pod", "default")
+        return next((pod for pod in pods if pod["spec"].get("nodeName") in HOSTS and is_ready(pod)), None)
+
+    steps.run(lab, f"{_IN_TENANT} create deployment web --image=web", shows_output=False)
+    workload = f"dpu-operator hosts workload default/deployment/web --tenant-kubeconfig {TENANT_KUBECONFIG}"
+    steps.run(lab, f"{workload} --yes", shows_output=False)
     with steps.waiting("starting a pod"):
-        _run(kubectl, f"--kubeconfig={lab.tenant.admin_kubeconfig}", "create", "deployment", "web", "--image=web")
-        _run(kubectl, *shlex.split(_hosts(lab, "--workload", "default/deployment/web"))[1:])
-
-        def on_host() -> Object | None:
-            pods = admin.list("v1/Pod", "default")
-            return next((pod for pod in pods if pod["spec"].get("nodeName") in HOSTS and kwok.is_ready(pod)), None)
-
         pod = eventually(on_host, "a pod of Deployment web to be ready on a host")
-    steps.say(f"pod default/{name_of(pod)} runs on {pod['spec']['nodeName']}, with a virtual function of its DPU")
+    steps.say(f"pod default/{name_of(pod)} runs on {pod['spec']['nodeName']}")
 
 
-def _hosts(lab: Lab, *options: str) -> str:
-    files = [f"--filename={lab.folder / CONFIG_FILE}", f"--kubeconfig={lab.tenant.admin_kubeconfig}"]
-    limit = [f"--timeout={TIMEOUT:.0f}s"] if "--hand-over" in options else []
-    infra = f"--infra={lab.infra.admin_kubeconfig}"
-    return _run(sys.executable, "-m", "dpu_operator.cli", "hosts", *files, infra, *options, *limit)
-
-
-def _run(*command: str | Path) -> str:
-    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise LabError(f"`{shlex.join(map(str, command))}` exited with {done.returncode}.", done.stdout + done.stderr)
-    return done.stdout
-
-
-def _show_plan(steps: Steps) -> None:
-    """Show the objects that the operator would create, which needs no cluster."""
-    command = [sys.executable, "-m", "dpu_operator.cli", "render", "-o", "json"]
-    objects = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)["objects"]
-    steps.say("the operator creates these objects for a tenant; `make render` prints them in full:")
-    print("\n".join(f"            {each['kind']} {name_of(each)}" for each in objects))
-    steps.say("the demo will create them in a real cluster, whose programs must be built first")
-
-
-def _show(lab: Lab, resource: Object, note: str) -> None:
-    width = min(shutil.get_terminal_size((120, 24)).columns, 120)
-    print("\n$ kubectl get ovnkubeconfig -A", flush=True)
-    kubectl = [binaries.path("kubectl"), "--kubeconfig", str(lab.infra.admin_kubeconfig)]
-    subprocess.run([*kubectl, "get", "ovnkubeconfig", "-A"], check=True)
-    print(f"\nThe conditions of {SPACE}/{name_of(resource)}:\n")
-    for line in table(resource["status"]["conditions"], width):
-        print(line)
-    print()
-    if note:
-        print("\n".join(wrapped(note, width)))
-    made = [
-        f"{kind_of(item).rpartition('/')[2]} {name_of(item)}".replace(" ", "\N{NO-BREAK SPACE}")
-        for kind in MADE
-        for item in lab.infra.admin.list(kind, labels="app.kubernetes.io/managed-by=dpu-network-operator")
-    ]
-    print("\n".join(wrapped(f"The operator has created: {', '.join(made)}.", width)).replace("\N{NO-BREAK SPACE}", " "))
-    print(flush=True)
-
-
-def wrapped(text: str, width: int) -> list[str]:
-    """Wrap text to this width without splitting words, so that names stay intact."""
-    return textwrap.wrap(text, width, break_long_words=False, break_on_hyphens=False) or [""]
-
-
-def table(conditions: Sequence[Object], width: int) -> list[str]:
-    """Format the conditions as a table. On a narrow terminal, each message goes below its row."""
-    rows = [("TYPE", "STATUS", "REASON", "MESSAGE")]
-    rows += [(each["type"], each["status"], each["reason"], each["message"]) for each in conditions]
-    sizes = [max(len(row[column]) for row in rows) for column in range(3)]
-    heads = ["  " + "  ".join(word.ljust(size) for word, size in zip(row[:3], sizes, strict=True)) for row in rows]
-    left = len(heads[0]) + 2
-    beside = width - left >= 48
-    lines: list[str] = []
-    for head, (*_, message) in zip(heads, rows, strict=True):
-        first, *rest = wrapped(message, width - left if beside else width - 6)
-        if beside:
-            lines += [f"{head}  {first}", *(" " * left + line for line in rest)]
-        else:
-            lines += [head.rstrip(), *(" " * 6 + line for line in (first, *rest))]
-    return lines
+def _fail_and_repair(stage: Stage, steps: Steps) -> None:
+    report(stage.lab, stage, [DPUS[1]], State.DEGRADED, NO_CABLE)
+    wait(stage, steps, "Degraded")
+    steps.run(stage.lab, f"dpu-operator explain {HOSTS[1]}", expected=3)
+    report(stage.lab, stage, [DPUS[1]])
+    wait(stage, steps, "Degraded", "False")
+    wait(stage, steps, "Available")
+    steps.say("the cable is plugged in again")
+    steps.run(stage.lab, "kubectl get ovnkubeconfig -A")
+    steps.show("")
 
 
 def _print_hints(folder: Path) -> None:

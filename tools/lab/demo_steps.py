@@ -1,59 +1,80 @@
-"""Building blocks of the demo: progress output, waits that report progress, and the DPUs' behaviour."""
+"""Building blocks of the demo: its output, the commands that it shows, and the DPUs' behaviour."""
 
-import contextlib
 import datetime as dt
-import threading
+import os
+import re
+import shutil
+import subprocess
+import sys
+import textwrap
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
+from pathlib import Path
 from typing import Any
 
 import yaml
 
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
-from tools.lab.cluster import kwok
-from tools.lab.lab import DPUS, POOL, Lab
+from tools.lab.kubelets import simulated_nodes
+from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage, config
 from tools.lab.tenant.credentials import HOSTS
+from tools.programs import binaries, progress
+from tools.programs.errors import LabError
+from tools.programs.progress import Progress
 
 SPACE = "tenant-1"
-CONFIG_FILE = f"{SPACE}.yaml"
-"""The file in the lab's directory that holds the OVNKubeConfig, for `dpu-operator hosts -f`."""
-QUIET = 5.0
-"""Seconds between progress messages during a wait."""
+CONFIG_FILE, TENANT_KUBECONFIG = f"{SPACE}.yaml", "tenant-admin.kubeconfig"
+"""The files in the lab's directory that the manual's commands name."""
 TIMEOUT = 60.0
 """Timeout for one step in seconds, with room for a busy machine."""
 
 
 class Steps:
-    """Prints each step with the elapsed seconds, and progress messages during long waits."""
+    """Prints each step with the elapsed seconds, and shows progress during long waits."""
 
     def __init__(self) -> None:
         self._began = time.monotonic()
 
     def say(self, what: str) -> None:
-        print(f"{time.monotonic() - self._began:6.1f} s  {what}", flush=True)
+        self.show(wrapped(f"{time.monotonic() - self._began:6.1f} s  {what}"))
 
-    @contextlib.contextmanager
-    def waiting(self, what: str) -> Iterator[None]:
-        """Print `what` every QUIET seconds until the block exits."""
-        over = threading.Event()
+    def show(self, text: str) -> None:
+        progress.clear()
+        print(text, flush=True)
 
-        def remind() -> None:
-            while not over.wait(QUIET):
-                self.say(f"… {what}")
+    def waiting(self, what: str) -> Progress:
+        return Progress(what, quiet=True)
 
-        reminder = threading.Thread(target=remind, daemon=True)
-        reminder.start()
-        try:
-            yield
-        finally:
-            over.set()
-            reminder.join()
+    def run(self, lab: Lab, command: str, *, expected: int = 0, shows_output: bool = True) -> None:
+        """Show a shell command, and run it in the lab's directory as the infra cluster's administrator."""
+        self.show(f"$ {command}")
+        programs = [str(Path(each).parent) for each in (sys.executable, binaries.path("kubectl"))]
+        variables = {
+            "PATH": os.pathsep.join([*programs, os.environ["PATH"]]),
+            "KUBECONFIG": str(lab.infra.admin_kubeconfig),
+        }
+        with self.waiting("running the command"):
+            done = subprocess.run(
+                ["bash", "-o", "pipefail", "-c", command], cwd=lab.folder, env=os.environ | variables, text=True,
+                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False,
+            )  # fmt: skip
+        if done.returncode != expected:
+            raise LabError(f"`{command}` exited with {done.returncode}, expected {expected}:", f"\n{done.stdout}")
+        if shows_output:
+            self.show("\n".join(wrapped(f"  {line}") for line in done.stdout.splitlines() if line))
+
+
+def wrapped(line: str) -> str:
+    """Wrap the last column of a line to the terminal's width, without splitting names."""
+    width = min(shutil.get_terminal_size((120, 24)).columns, 120)
+    indent = max((gap.end() for gap in re.finditer("  +", line[: width // 2])), default=0)
+    return textwrap.fill(line, width, subsequent_indent=" " * indent, break_long_words=False, break_on_hyphens=False)
 
 
 class DemoHooks:
-    """Hooks for the parts of the demo that depend on the kind of DPU. This base class uses kwok's simulated DPUs."""
+    """Hooks for the parts of the demo that depend on the kind of DPU. In this base class, all are simulated."""
 
     timeout = TIMEOUT
     """Timeout for one step, in seconds."""
@@ -61,6 +82,8 @@ class DemoHooks:
     """Additional fields for the OVNKubeConfig's spec."""
     environment: Mapping[str, str] = {}
     """Additional environment variables for the operator."""
+    note = "`make demo DPU=vm` adds a virtual DPU with the real agent and real packets."
+    """What the demo says about the DPUs after it has listed what is simulated."""
 
     def __init__(self, size: int = len(DPUS)) -> None:
         self.dpus = [f"dpu-{index}" for index in range(size)]
@@ -68,52 +91,52 @@ class DemoHooks:
     def installed(self, lab: Lab, steps: Steps) -> None:
         """Called after the clusters are up and before the operator starts."""
 
-    note = "The hosts, the DPUs and their agents are simulated. `make demo DPU=vm` has one DPU with a real agent."
-    """A note that is printed at the end of the demo."""
-
     def applied(self, lab: Lab, stage: Stage, steps: Steps) -> None:
         """Called after the DPUs have applied the MachineConfig."""
-        report_ready(lab, stage, self.dpus)
-        wait(stage, steps, "HostsConfigured")
-        steps.say(f"HostsConfigured: {len(self.dpus)} of {len(self.dpus)} DPUs, as their agents report")
+        report(lab, stage, self.dpus)
 
     def serving(self, lab: Lab, steps: Steps) -> None:
         """Called when the DPUs serve their hosts."""
 
 
-def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
-    """Follow docs/install.md until the DPUs are configured and their hosts can be handed over."""
+def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks, **spec: Any) -> None:
+    """Follow docs/install.md until the operator runs. Write the files for a resource with these additional fields."""
     lab, admin = stage.lab, stage.lab.infra.admin
     with steps.waiting("installing"):
         stage.install()
         stage.tenant_namespace(SPACE)
+        # The example tenant has settings for DPUs, which one that has never had a DPU lacks.
+        lab.tenant.admin.delete("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")
         for dpu, host in zip(DPUS, HOSTS, strict=True):
             admin.patch("v1/Node", dpu, {"metadata": {"annotations": {"dpu.openshift.io/tenant-node": host}}})
-    steps.say(f"installed in infra: CRD, least-privilege account, namespace {SPACE} with the tenant's two kubeconfigs")
     hooks.installed(lab, steps)
     stage.process.start()
-    steps.say("dpu-operator runs under that account")
-    resource = config(SPACE, **hooks.config)
-    (lab.folder / CONFIG_FILE).write_text(yaml.safe_dump(resource))
-    with steps.waiting("creating the resource"):
-        admin.create(resource)
-    steps.say(f"created: OVNKubeConfig {SPACE}/cluster, the only object that a user writes")
+    resource = config(SPACE, **hooks.config, **spec)
+    (lab.folder / CONFIG_FILE).write_text(yaml.safe_dump(resource, sort_keys=False, default_flow_style=None))
+    shutil.copy(lab.tenant.admin_kubeconfig, lab.folder / TENANT_KUBECONFIG)
+    steps.say("dpu-operator runs in infra under its own least-privilege account, and has the tenant's kubeconfigs")
+
+
+def configure_dpus(stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
+    """Create the resource, and wait until the DPUs are configured and their hosts can be handed over."""
+    steps.run(stage.lab, f"kubectl apply -f {CONFIG_FILE}", shows_output=False)
     wait(stage, steps, "TenantObjectsSynced")
-    steps.say("the tenant's objects are copied to infra")
-    size = len(admin.list("v1/Node", labels="network.operator.openshift.io/dpu"))
+    steps.say("the tenant's OVN configuration and certificates are copied to infra")
+    size = len(stage.lab.infra.admin.list("v1/Node", labels="network.operator.openshift.io/dpu"))
     wait(stage, steps, "MachineConfigApplied", timeout=hooks.timeout + size)
-    steps.say(f"MachineConfigPool {POOL}: {size} of {size} machines run the operator's MachineConfig")
-    hooks.applied(lab, stage, steps)
+    hooks.applied(stage.lab, stage, steps)
+    wait(stage, steps, "HostsConfigured", timeout=hooks.timeout)
+    steps.say(f"{size} of {size} DPUs run the operator's MachineConfig, and their agents report Ready")
 
 
-def report_ready(lab: Lab, stage: Stage, nodes: Iterable[str]) -> None:
-    """Write a Ready report on the Nodes of simulated DPUs, as their agents would."""
+def report(lab: Lab, stage: Stage, nodes: Iterable[str], state: State = State.READY, message: str = "") -> None:
+    """Write a report on the Nodes of simulated DPUs, as their agents would."""
     settings = HostConfig.from_spec(stage.resource(SPACE)["spec"]["hostConfig"])
     for node in nodes:
         boot = lab.infra.admin.get("v1/Node", node)["status"]["nodeInfo"]["bootID"]
         now = dt.datetime.now(dt.UTC)
-        report = NodeReport(State.READY, "Played.", settings.config_hash(), boot, now, kwok.SIMULATED_AGENT)
-        lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": report.to_annotations()}})
+        made = NodeReport(state, message, settings.config_hash(), boot, now, simulated_nodes.SIMULATED_AGENT)
+        lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": made.to_annotations()}})
 
 
 def wait(stage: Stage, steps: Steps, kind: str, status: str = "True", *, timeout: float = TIMEOUT) -> None:

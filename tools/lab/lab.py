@@ -11,10 +11,12 @@ from pathlib import Path
 from typing import Self
 
 from tools import yamlfiles
-from tools.lab.cluster import kwok, mco, openshift
-from tools.lab.cluster.client import name_of, namespace_of
+from tools.lab.cluster import mco, openshift
+from tools.lab.cluster.client import is_ready, name_of, namespace_of
 from tools.lab.cluster.controlplane import ControlPlane
 from tools.lab.hosts import stand_ins, workers
+from tools.lab.kubelets import faults, simulated_nodes
+from tools.lab.kubelets.runner import start_kubelets
 from tools.lab.tenant.credentials import HOSTS, TenantCredentials, cluster_release
 from tools.lab.tenant.tenant import INTERCONNECT, Tenant
 from tools.programs import binaries, directories, processes
@@ -102,7 +104,7 @@ class Lab:
         """Start everything. Steps without dependencies come first, so that the two clusters start in parallel."""
         took = self.timings = Timings(verbose=verbose)
         binaries.find()
-        took.mark("binaries found")
+        took.mark("programs found")
         for cluster in self.clusters:
             cluster.start_etcd()
         for cluster in self.clusters:
@@ -112,7 +114,7 @@ class Lab:
         took.mark("etcd healthy")
         definitions = openshift.Definitions.read(openshift.INFRA_FILES if self.openshift_infra else ())
         self._start_infra(definitions)
-        took.mark("infra API ready, controllers and kwok started")
+        took.mark("infra API ready, controllers and kubelets started")
         if self._tenant is not None:
             self._start_tenant(self._tenant)
             took.mark("tenant API ready and populated")
@@ -132,9 +134,9 @@ class Lab:
         self.infra.wait_api()
         self.infra.start_controllers()
         definitions.install(self.infra.admin)
-        kwok.start_kwok(self.infra)
-        nodes = [kwok.dpu_node(name, f"198.51.100.{31 + index}") for index, name in enumerate(DPUS)]
-        kwok.add_nodes(self.infra.admin, nodes)
+        start_kubelets(self.infra)
+        nodes = [simulated_nodes.dpu_node(name, f"198.51.100.{31 + index}") for index, name in enumerate(DPUS)]
+        simulated_nodes.add_nodes(self.infra.admin, nodes)
 
     def _start_tenant(self, tenant: ControlPlane) -> None:
         self._fill_tenant(tenant)
@@ -172,7 +174,7 @@ class Lab:
 
         def running() -> bool:
             pods = self.tenant.admin.list("v1/Pod", labels="app=ovnkube-node")
-            return sum(map(kwok.is_ready, pods)) == len(hosts)
+            return sum(map(is_ready, pods)) == len(hosts)
 
         eventually(running, "the hosts to run their own ovnkube", timeout=timeout)
 
@@ -222,7 +224,7 @@ class Lab:
 
     def wait(self, timeout: float = 60) -> None:
         """Wait until the nodes are Ready and both pools are Updated, with all DPUs in their pool."""
-        kwok.wait_nodes_ready(self.infra.admin, DPUS, timeout)
+        simulated_nodes.wait_nodes_ready(self.infra.admin, DPUS, timeout)
         if not self.openshift_infra:
             return
         self.wait_pool(POOL, machines=len(DPUS), timeout=timeout)
@@ -248,12 +250,7 @@ class Lab:
         self.mco.resume()
         for name in (POOL, "worker"):
             self.mco.pause(name, paused=False)
-        for namespace, owner in kwok.held(self.infra.admin):
-            kwok.release(self.infra.admin, namespace, owner)
-        for namespace, owner in kwok.failing(self.infra.admin):
-            kwok.recover(self.infra.admin, namespace, owner)
-        for namespace, owner in kwok.real_ready_time_owners(self.infra.admin):
-            kwok.report_instant_ready_time(self.infra.admin, namespace, owner)
+        faults.undo_all(self.infra.admin)
         if self._tenant is None:
             return
         if self.tenant.serving != "server":

@@ -1,7 +1,8 @@
 """Adds simulated hosts and their DPUs to a lab."""
 
-from tools.lab.cluster import kwok, mco
+from tools.lab.cluster import mco
 from tools.lab.cluster.client import Client, Object
+from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS, POOL, Lab
 from tools.lab.tenant.credentials import HOSTS
 
@@ -16,11 +17,11 @@ def add(lab: Lab, size: int) -> list[str]:
     for index in range(len(DPUS), size):
         hosts.append(f"dpu-host-{index}")
         add_host(tenant, template, hosts[-1], index)
-        dpu = kwok.dpu_node(f"dpu-{index}", address(10, index))
+        dpu = simulated_nodes.dpu_node(f"dpu-{index}", address(10, index))
         dpu["metadata"]["annotations"] |= {"dpu.openshift.io/tenant-node": hosts[-1]} | done
         infra.create(dpu)
     lab.credentials.install(nodes=hosts)
-    kwok.wait_nodes_ready(infra, [f"dpu-{index}" for index in range(size)], 120)
+    simulated_nodes.wait_nodes_ready(infra, [f"dpu-{index}" for index in range(size)], 120)
     return hosts
 
 

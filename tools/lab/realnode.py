@@ -16,9 +16,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from tools.lab.cluster import kwok
-from tools.lab.cluster.client import ApiError, Object
+from tools.lab.cluster.client import ApiError, Object, is_ready
 from tools.lab.cluster.controlplane import ControlPlane
+from tools.lab.kubelets import simulated_nodes
 from tools.lab.operator_run import Account, OperatorProcess, operator_environment
 from tools.programs.ports import free_port
 
@@ -82,7 +82,7 @@ class RealNode:
 
     def __enter__(self) -> Self:
         role = {"node-role.kubernetes.io/master": "", "node-role.kubernetes.io/control-plane": ""}
-        item = kwok.node(self.name, "127.0.0.1", role, arch="amd64")
+        item = simulated_nodes.node(self.name, "127.0.0.1", role, arch="amd64")
         del item["metadata"]["annotations"], item["metadata"]["labels"]["node-role.kubernetes.io/worker"]
         item["spec"] = {"taints": [{"key": "node-role.kubernetes.io/master", "effect": "NoSchedule"}]}
         self._infra.admin.create(item)
@@ -122,7 +122,7 @@ class RealNode:
         if known is None:
             known = self._containers[meta["uid"]] = self._started(pod)
         before, phase, ready = pod.get("status") or {}, known.phase(), known.ready()
-        if (before.get("phase"), kwok.is_ready(pod)) != (phase, ready):
+        if (before.get("phase"), is_ready(pod)) != (phase, ready):
             status = {
                 "phase": phase,
                 "podIP": "127.0.0.1",

@@ -1,6 +1,6 @@
 """Build expensive artifacts once: take a lock, build next to the target, and rename when complete.
 
-Long steps print progress to stderr every few seconds, because a silent build looks hung.
+Long steps show progress, because a silent build looks hung.
 """
 
 import fcntl
@@ -8,14 +8,13 @@ import os
 import shutil
 import subprocess
 import tempfile
-import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tools.programs import processes
 from tools.programs.errors import LabError
-from tools.programs.progress import PROGRESS_INTERVAL, Progress
+from tools.programs.progress import Progress
 
 LINES = 12
 """The number of output lines to show when a program fails."""
@@ -43,13 +42,8 @@ def locked(target: Path, what: str) -> Iterator[None]:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            # Block in a thread, which keeps our place in the kernel's queue, while this thread prints progress.
-            waiter = threading.Thread(target=fcntl.flock, args=(lock, fcntl.LOCK_EX), daemon=True)
-            waiter.start()
-            waiting = Progress("[wait]")
-            while waiter.is_alive():
-                waiting.say(f"waiting for another process: {what}")
-                waiter.join(PROGRESS_INTERVAL)
+            with Progress(f"waiting for another process: {what}"):
+                fcntl.flock(lock, fcntl.LOCK_EX)
         yield
 
 
@@ -60,12 +54,15 @@ def step(
     cwd: Path | None = None,
     env: Mapping[str, str] | None = None,
     accept: Callable[[int], bool] = lambda code: code == 0,
+    share: Callable[[str], float] | None = None,
 ) -> str:
-    """Run a program and print progress regularly. Return its output, or raise LabError with the last lines."""
-    progress = Progress("[make]")
+    """Run a program and show progress. Return its output, or raise LabError with the last lines.
+
+    `share` returns the completed fraction, given the output so far.
+    """
     output = _scratch()
     try:
-        with output.open("wb") as sink:
+        with output.open("wb") as sink, Progress(what) as progress:
             child = subprocess.Popen(
                 processes.tied([str(word) for word in argv]),
                 stdin=subprocess.DEVNULL,
@@ -75,11 +72,11 @@ def step(
                 env=dict(os.environ) | dict(env or {}),
             )
             try:
-                while True:
-                    progress.say(what)
+                while child.poll() is None:
+                    if share:
+                        progress.update(share(output.read_text(errors="replace")))
                     with suppress(subprocess.TimeoutExpired):
-                        child.wait(timeout=PROGRESS_INTERVAL)
-                        break
+                        child.wait(timeout=0.25)
             finally:
                 if child.poll() is None:
                     child.terminate()

@@ -1,4 +1,4 @@
-"""Find the programs that the lab runs. Use prebuilt ones if they are new enough, and otherwise build them with Go."""
+"""Find the programs that the lab runs: the user's own if they are new enough, else packaged ones, else built ones."""
 
 import os
 import re
@@ -9,23 +9,22 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from tools.programs import gobuild
+from tools.programs import gobuild, packages
+from tools.programs.errors import LabError
 
-NEEDED = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kwok")
+_KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl")
+NEEDED = ("etcd", *_KUBERNETES)
 ON_DEMAND = ("kubelet", "kube-proxy", "pause", "helm", "olm", "catalog", "opm", "bundle-validate")
 """Built only on request, because the lab does not need them and they take minutes to build."""
 
-# etcd before 3.5 lacks on-demand progress notifications, so the API server's watch cache and kwok go stale. Kubernetes
-# before 1.30 lacks v1 admission policies.
-MINIMUM = {
-    "etcd": (3, 5),
-    "kube-apiserver": (1, 30),
-    "kube-controller-manager": (1, 30),
-    "kube-scheduler": (1, 30),
-    "kubectl": (1, 30),
-    "kwok": (0, 6),
-    "helm": (3, 17),
-}
+OLDEST_KUBERNETES = "DPU_LAB_KUBERNETES"
+"""The environment variable that raises the minimum version of Kubernetes, as in `1.36`."""
+NEWEST = gobuild.KUBERNETES.removeprefix("v").rpartition(".")[0]
+"""The version of Kubernetes that is built from source."""
+
+# etcd before 3.5 lacks on-demand progress notifications, so the API server's watch cache goes stale. Kubernetes before
+# 1.30 lacks v1 admission policies.
+_MINIMUM = {"etcd": "3.5", "helm": "3.17"} | dict.fromkeys(_KUBERNETES, "1.30")
 _VERSION_ARGS = {"kubectl": ["version", "--client"], "helm": ["version"]}
 
 
@@ -38,19 +37,9 @@ class Binary:
     origin: str
 
 
-@cache
 def find(names: tuple[str, ...] = NEEDED) -> dict[str, Binary]:
-    """Return the programs, by default all that a lab needs. Missing ones are built, which takes minutes once."""
-    found = {name: binary for name in names if (binary := prebuilt(name))}
-    missing = [name for name in names if name not in found]
-    for name, path in gobuild.ensure(missing).items() if missing else ():
-        found[name] = Binary(name, path, "built")
-    return found
-
-
-def complete() -> bool:
-    """Return whether a lab can start without building anything."""
-    return not gobuild.needs_build([name for name in NEEDED if not prebuilt(name)])
+    """Return the programs, by default all that a lab needs. Missing ones are downloaded or built, once."""
+    return {name: _find(name, _minimum(name)) for name in names}
 
 
 def path(name: str) -> str:
@@ -58,25 +47,58 @@ def path(name: str) -> str:
     return str(find((name,))[name].path)
 
 
-def prebuilt(name: str) -> Binary | None:
-    """Return a program from KUBEBUILDER_ASSETS or PATH if it is new enough. Older ones are reported and skipped.
+def require_newest_kubernetes() -> None:
+    """Make this process and its children use Kubernetes `NEWEST` from now on."""
+    os.environ[OLDEST_KUBERNETES] = NEWEST
 
-    Programs without a minimum version are always built, because a name such as `catalog` could be anything.
-    """
-    if name not in MINIMUM:
-        return None
-    assets = os.environ.get("KUBEBUILDER_ASSETS")
-    for origin, folder in (("KUBEBUILDER_ASSETS", assets), ("PATH", os.environ.get("PATH"))):
-        candidate = shutil.which(name, path=folder) if folder else None
+
+def _minimum(name: str) -> tuple[int, ...]:
+    chosen = os.environ.get(OLDEST_KUBERNETES) if name in _KUBERNETES else None
+    if chosen and not (re.fullmatch(r"1\.\d+", chosen) and _numbers(chosen) <= _numbers(NEWEST)):
+        raise LabError(f"{OLDEST_KUBERNETES} is {chosen!r}.", f"Set it to a version up to {NEWEST}, or unset it.")
+    return max(_numbers(chosen or ""), _numbers(_MINIMUM.get(name, "")))
+
+
+@cache
+def _find(name: str, minimum: tuple[int, ...]) -> Binary:
+    # Programs without a minimum version are never taken from PATH, because a name such as `catalog` could be anything.
+    if minimum and (own := _own(name, minimum)):
+        return own
+    reason = ""
+    if name in _KUBERNETES and minimum > packages.KUBERNETES:
+        reason = f"Kubernetes {_dotted(minimum)} is required, and conda-forge has {_dotted(packages.KUBERNETES)}."
+    elif package := packages.providing(name):
+        try:
+            return Binary(name, packages.program(name), package.origin)
+        except LabError as error:
+            reason = f"Its package cannot be used: {error}"
+    return Binary(name, gobuild.ensure(name, reason), "built")
+
+
+def _own(name: str, minimum: tuple[int, ...]) -> Binary | None:
+    """Return a program from KUBEBUILDER_ASSETS or PATH if it is new enough. Older ones are reported and skipped."""
+    for origin in ("KUBEBUILDER_ASSETS", "PATH"):
+        folders = os.environ.get(origin)
+        candidate = shutil.which(name, path=folders) if folders else None
         if candidate is None:
             continue
-        found_version = version(name, candidate)
-        if found_version >= MINIMUM[name]:
+        found = version(name, candidate)
+        if found >= minimum:
             return Binary(name, Path(candidate), origin)
-        wanted = ".".join(map(str, MINIMUM[name]))
-        have = ".".join(map(str, found_version)) if found_version else "of an unknown version"
-        print(f"dpu-lab: skipping {candidate}: it is {have}, and the lab needs {wanted} or newer", file=sys.stderr)
+        have = _dotted(found) or "of an unknown version"
+        print(
+            f"dpu-lab: skipping {candidate}: it is {have}, and the lab needs {_dotted(minimum)} or newer",
+            file=sys.stderr,
+        )
     return None
+
+
+def _numbers(dotted: str) -> tuple[int, ...]:
+    return tuple(map(int, dotted.split("."))) if dotted else ()
+
+
+def _dotted(numbers: tuple[int, ...]) -> str:
+    return ".".join(map(str, numbers))
 
 
 def version(name: str, binary: str) -> tuple[int, ...]:

@@ -5,20 +5,16 @@ directory is renamed into place when complete, so an interrupted build leaves no
 concurrent builds.
 """
 
-import fcntl
 import hashlib
-import os
+import re
 import shutil
-import subprocess
-import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+import sys
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.programs import directories, gotoolchain, processes
+from tools.programs import artifacts, directories, gotoolchain, progress
 from tools.programs.errors import LabError
-from tools.programs.progress import PROGRESS_INTERVAL, Bar, Progress
 
 KUBERNETES = "v1.36.3"
 _VERSION = "k8s.io/component-base/version"
@@ -39,6 +35,8 @@ _COMPILER = ("-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false")
 
 Inlining the standard library saves a fifth of the API server's CPU time at startup.
 """
+_UNCOMPILED = "{{if .Stale}}{{.ImportPath}}\t{{.Dir}}{{range .GoFiles}}\t{{.}}{{end}}{{end}}"
+"""The format for `go list` that prints the packages that are not in the build cache, with their files."""
 
 
 @dataclass(frozen=True)
@@ -49,8 +47,6 @@ class Module:
     packages: tuple[str, ...]
     programs: tuple[str, ...]
     """The program names. Those without their own package are symlinks to the module's single binary."""
-    minutes: int
-    """The typical duration of a first build on two CPUs."""
     ldflags: str = "-s -w"
     tags: str = ""
     without: tuple[str, ...] = ()
@@ -60,20 +56,20 @@ class Module:
 # The modules pin shared dependencies to the same versions, so Go compiles them only once.
 MODULES = {
     "controlplane": Module(
-        "Kubernetes' control plane, etcd, kubectl and kwok",
+        "Kubernetes' control plane and kubectl",
         (".",),
-        ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kwok"),
-        4,
+        ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl"),
         _KUBERNETES_FLAGS,
         without=(
             "k8s.io/apiserver/pkg/admission/plugin/policy/generic/policy_test_context.go",
             "k8s.io/kubernetes/pkg/scheduler/backend/queue/testing.go",
         ),
     ),
+    "etcd": Module("etcd", (".",), ("etcd",)),
     "node": Module(
-        "the kubelet and kube-proxy", (".", "./pause"), ("kubelet", "kube-proxy", "pause"), 1, _KUBERNETES_FLAGS
+        "the kubelet and kube-proxy", (".", "./pause"), ("kubelet", "kube-proxy", "pause"), _KUBERNETES_FLAGS
     ),
-    "helm": Module("Helm", (f"{HELM}/cmd/helm",), ("helm",), 1, _HELM_FLAGS),
+    "helm": Module("Helm", (f"{HELM}/cmd/helm",), ("helm",), _HELM_FLAGS),
     "olm": Module(
         "the Operator Lifecycle Manager and its tools",
         (
@@ -83,24 +79,22 @@ MODULES = {
             "./bundle-validate",
         ),
         ("catalog", "olm", "opm", "bundle-validate"),
-        2,
         tags="containers_image_openpgp",  # avoids a dependency on a C library
     ),
 }
 
 
-def environment(cache: Path) -> dict[str, str]:
+def environment() -> dict[str, str]:
     """Return Go's environment, with its caches inside ours so that cold builds are repeatable and survive a clone."""
-    ignored = {"GOFLAGS", "GOWORK", "GOOS", "GOARCH", "GOMAXPROCS"}
-    kept = {name: value for name, value in os.environ.items() if name not in ignored}
-    return {"GOGC": "400"} | kept | {  # the compiler is short-lived, so collect less often
-        "GOMODCACHE": str(cache / "gomod"),
-        "GOCACHE": str(cache / "gobuild"),
+    return dict.fromkeys(("GOOS", "GOARCH", "GOMAXPROCS"), "") | {
+        "GOGC": "400",  # the compiler is short-lived, so collect less often
+        "GOMODCACHE": str(directories.cache() / "gomod"),
+        "GOCACHE": str(directories.cache() / "gobuild"),
         "GOTOOLCHAIN": "local",
         "GOFLAGS": "-modcacherw",
         "GOWORK": "off",
         "CGO_ENABLED": "0",
-    }  # fmt: skip
+    }
 
 
 def key(module: str, go: Path) -> str:
@@ -112,147 +106,68 @@ def key(module: str, go: Path) -> str:
     return f"{module}-{digest.hexdigest()[:16]}"
 
 
-def ensure(names: list[str]) -> dict[str, Path]:
-    """Return the paths of the named programs, building those that are not cached."""
-    cache = directories.cache()
-    go = gotoolchain.go(cache)
-    folders = _folders(names, go)
-    if not all(folder.exists() for folder in folders.values()):
-        with _locked(cache):
-            for module, folder in folders.items():
-                if not folder.exists():
-                    _build(module, folder, go)
-    return {name: folders[module] / name for module in folders for name in MODULES[module].programs if name in names}
+def ensure(name: str, reason: str = "") -> Path:
+    """Return the path of a program. If it is not cached, print the reason and build its module."""
+    module = next(module for module, made in MODULES.items() if name in made.programs)
+    go = gotoolchain.go(directories.cache())
 
+    def build(target: Path) -> None:
+        progress.clear()
+        print(f"dpu-lab: Building {MODULES[module].what} from source, once. {reason}".strip(), file=sys.stderr)
+        # Concurrent builds would compile the shared packages twice.
+        with artifacts.locked(directories.cache() / "go-build", "building with Go"):
+            _build(module, target, go)
 
-def needs_build(names: Sequence[str]) -> bool:
-    """Return whether any of these programs still has to be built."""
-    return not all(folder.exists() for folder in _folders(names, gotoolchain.go(directories.cache())).values())
-
-
-def _folders(names: Sequence[str], go: Path) -> dict[str, Path]:
-    """Return the output directory of each module that provides one of these programs."""
-    modules = [module for module, made in MODULES.items() if set(names) & set(made.programs)]
-    return {module: directories.cache() / "bin" / key(module, go) for module in modules}
+    return artifacts.build_once(directories.cache() / "bin" / key(module, go), f"building {name}", build) / name
 
 
 def module_folder(module: str, path: str) -> Path:
-    """Return the module cache directory of a dependency, downloading it if needed."""
-    cache = directories.cache()
-    go = gotoolchain.go(cache)
-    listed = subprocess.run(
-        [str(go), "mod", "download", "-json", path],
-        cwd=directories.MODULES / module, env=environment(cache), capture_output=True, text=True, check=False,
-    )  # fmt: skip
-    for line in listed.stdout.splitlines():
-        name, _, value = line.strip().partition(": ")
-        if name == '"Dir"':
-            return Path(value.strip('",'))
-    raise LabError(
-        f"The Go module {path} cannot be downloaded: {listed.stderr.strip() or listed.stdout.strip()}.",
-        "Check that the Go module proxy is reachable (GOPROXY).",
-    )
+    """Return the directory of a module's dependency, downloading it if needed. Go checks its hash in go.sum."""
+    sources, what = directories.MODULES / module, f"downloading {path}"
 
+    def download(link: Path) -> None:
+        listed = _go(what, gotoolchain.go(directories.cache()), "mod", "download", "-json", path, sources=sources)
+        link.symlink_to(re.findall(r'"Dir": "(.*)"', listed)[0])
 
-@contextmanager
-def _locked(cache: Path) -> Iterator[None]:
-    cache.mkdir(parents=True, exist_ok=True)
-    with (cache / "build.lock").open("w") as lock:
-        waiting = Progress("[wait]")
-        while True:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-            except BlockingIOError:
-                waiting.say("another dpu-lab is building")
-                time.sleep(PROGRESS_INTERVAL)
-        yield
+    digest = hashlib.sha256(path.encode() + (sources / "go.mod").read_bytes()).hexdigest()
+    return artifacts.build_once(directories.cache() / "sources" / f"{module}-{digest[:16]}", what, download)
 
 
 def _build(module: str, target: Path, go: Path) -> None:
-    """Build one module, with a progress bar that counts compiled packages."""
-    made = MODULES[module]
-    cache = directories.cache()
-    sources, unfinished = cache / "build" / module, target.with_name(f".{module}.new")
-    for folder in (sources, unfinished):
-        shutil.rmtree(folder, ignore_errors=True)
+    made, sources = MODULES[module], directories.cache() / "build" / module
+    shutil.rmtree(sources, ignore_errors=True)
     shutil.copytree(directories.MODULES / module, sources)
-    unfinished.mkdir(parents=True)
-    bar = Bar(f"building {made.what}; this happens once and takes about {made.minutes} min on two CPUs")
-    options = ["-mod=readonly", "-tags", made.tags]
-    compiled = ["-trimpath", *_COMPILER]
-    try:
-        if made.without:
-            # The standard library needs no download, so compile it while the dependencies are fetched.
-            with _in_background([go, "build", *compiled, "std"]):
-                _go([go, "mod", "vendor"], sources, bar)
-            for name in made.without:
-                (sources / "vendor" / name).unlink()
-            options[0] = "-mod=vendor"
-        listed = _go([go, "list", "-deps", *options, *made.packages], sources, bar).splitlines()
-        packages = sum(not line.startswith("go: ") for line in listed)  # `go: ` lines report downloads
-        command: list[str | Path] = [
-            go,
-            "build",
-            "-v",
-            *options,
-            "-buildvcs=false",
-            *compiled,
-            "-ldflags",
-            made.ldflags,
-            "-o",
-            f"{unfinished}/",
-            *made.packages,
-        ]
-        _go(command, sources, bar, lines=packages)
-    finally:
-        bar.close()
+    target.mkdir()
+    downloading = f"downloading the sources of {made.what}"
+    if made.without:
+        _go(downloading, go, "mod", "vendor", sources=sources)
+        for name in made.without:
+            (sources / "vendor" / name).unlink()
+    options = ["-mod=vendor" if made.without else "-mod=readonly", "-tags", made.tags, "-trimpath", *_COMPILER]
+    options += ["-buildvcs=false"]
+    listed = _go(downloading, go, "list", "-deps", "-f", _UNCOMPILED, *options, *made.packages, sources=sources)
+    sizes = _source_sizes(listed)
+
+    def share(output: str) -> float:
+        compiled = sum(sizes.get(package, 0) for package in output.splitlines()) / (sum(sizes.values()) or 1)
+        return compiled * 0.95  # the rest is for linking, which reports no progress
+
+    command = ["build", "-v", *options, "-ldflags", made.ldflags, "-o", f"{target}/", *made.packages]
+    _go(f"compiling {made.what}", go, *command, sources=sources, share=share)
     for name in made.programs:
-        if not (unfinished / name).exists():
-            (unfinished / name).symlink_to(module)
-    unfinished.rename(target)
+        if not (target / name).exists():
+            (target / name).symlink_to(module)
     shutil.rmtree(sources)
 
 
-@contextmanager
-def _in_background(command: Sequence[str | Path]) -> Iterator[None]:
-    """Run a Go command in the background during the block. Ignore failures, which the main build will report."""
-    running = subprocess.Popen(
-        processes.tied(list(map(str, command))),
-        cwd=directories.cache(),
-        env=environment(directories.cache()),
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-    )
+def _source_sizes(listed: str) -> dict[str, int]:
+    """Return the bytes of source in each package that has to be compiled, as a measure of the time that takes."""
+    rows = (line.split("\t") for line in listed.splitlines() if "\t" in line)
+    return {name: sum(Path(folder, file).stat().st_size for file in files) for name, folder, *files in rows}
+
+
+def _go(what: str, go: Path, *arguments: str, sources: Path, share: Callable[[str], float] | None = None) -> str:
     try:
-        yield
-        running.wait()
-    finally:
-        running.kill()
-        running.wait()
-
-
-def _go(command: Sequence[str | Path], sources: Path, bar: Bar, *, lines: int = 0) -> str:
-    """Run a Go command and return its output. `lines` is the expected number of output lines, for the progress bar."""
-    nice = shutil.which("nice")
-    log = sources.with_suffix(".log")
-    with log.open("wb") as output:
-        running = subprocess.Popen(
-            processes.tied([*([nice] if nice else []), *map(str, command)]),
-            cwd=sources, env=environment(directories.cache()), stdout=output, stderr=output,
-        )  # fmt: skip
-        try:
-            while running.poll() is None:
-                bar.draw(log.read_bytes().count(b"\n") / lines if lines else 0)
-                with suppress(subprocess.TimeoutExpired):
-                    running.wait(timeout=bar.every)
-        finally:
-            if running.poll() is None:
-                running.terminate()
-                running.wait()
-    log_text = log.read_text(errors="replace")
-    log.unlink()
-    if running.returncode != 0:
-        end = "\n".join(log_text.strip().splitlines()[-12:])
-        raise LabError(f"`go {command[1]}` failed:\n{end}\n", "Fix that, then run `dpu-lab build` again.")
-    return log_text
+        return artifacts.step(what, ["nice", go, *arguments], cwd=sources, env=environment(), share=share)
+    except LabError as error:
+        raise LabError(error.problem, "If a download failed, check GOPROXY. Then try again.") from error

@@ -1,46 +1,91 @@
-"""Progress output for long tasks: a line every few seconds, or one line that is redrawn on a terminal."""
+"""Progress of long tasks, on stderr: one line that is redrawn on a terminal, or a line now and then in a log."""
 
+import shutil
 import sys
+import threading
 import time
+from collections import deque
+from typing import ClassVar, Self
 
-PROGRESS_INTERVAL = 8.0
-"""Seconds between progress lines. A silent build looks hung."""
-WIDTH = 24
-"""The width of a progress bar in characters."""
+TERMINAL_INTERVAL, LOG_INTERVAL = 0.5, 30.0
+"""Seconds between updates. In a log, all tasks of a process share the interval."""
+RATE_WINDOW = 120.0
+"""The estimate is based on the progress of this many seconds, so that it follows a change of the machine's load."""
+_BAR_WIDTH = 20
+
+
+def clear() -> None:
+    """Erase the progress line on a terminal. Call it before printing anything while a task is shown."""
+    if sys.stderr.isatty():
+        print("\r\x1b[K", end="", file=sys.stderr, flush=True)
 
 
 class Progress:
-    """Prints progress lines for one task to stderr, each with the elapsed seconds."""
+    """Shows a task for the duration of a `with` block.
 
-    def __init__(self, label: str) -> None:
-        self._label = label
+    A task that ends within half a second is not shown.
+
+    Args:
+        what: the task, such as "downloading etcd".
+        quiet: a log gets no line for this task until it has run for the interval.
+    """
+
+    _logged_at: ClassVar[float] = float("-inf")
+    _active: ClassVar[list["Progress"]] = []
+    """Of nested tasks, only the innermost is shown."""
+
+    def __init__(self, what: str, *, quiet: bool = False) -> None:
+        self.what = what
         self._started = time.monotonic()
+        self._quiet_until = self._started + (LOG_INTERVAL if quiet else 0)
+        self._samples: deque[tuple[float, float]] = deque()
+        self._on_terminal = sys.stderr.isatty()
+        self._over = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="progress", daemon=True)
 
-    def say(self, what: str) -> None:
-        print(f"dpu-lab: {self._seconds():5.0f} s  {self._label} {what}", file=sys.stderr, flush=True)
+    def __enter__(self) -> Self:
+        self._active.append(self)
+        self._thread.start()
+        return self
 
-    def _seconds(self) -> float:
-        return time.monotonic() - self._started
+    def __exit__(self, *_: object) -> None:
+        self._over.set()
+        self._thread.join()
+        self._active.remove(self)
+        clear()
 
+    def update(self, share: float) -> None:
+        """Record the completed fraction, from 0 to 1. A task that never does so has no bar and no estimate."""
+        now = time.monotonic()
+        self._samples.append((now, min(share, 1.0)))
+        while self._samples[0][0] < now - RATE_WINDOW:
+            self._samples.popleft()
 
-class Bar(Progress):
-    """A progress bar. On a terminal it is redrawn in place every second."""
+    def line(self) -> str:
+        """Return the elapsed time and the task, with a bar and an estimate as far as they are known."""
+        now = time.monotonic()
+        elapsed = f"{now - self._started:6.0f} s  "
+        if not self._samples:
+            return f"{elapsed}… {self.what}"
+        (since, before), (_, share) = self._samples[0], self._samples[-1]
+        bar = ("#" * int(share * _BAR_WIDTH)).ljust(_BAR_WIDTH, ".")
+        left = ""
+        if now - since >= 5 and before < share < 1:
+            seconds = (1 - share) * (now - since) / (share - before)
+            left = f", about {seconds:.0f} s left" if seconds < 90 else f", about {seconds / 60:.0f} min left"
+        return f"{elapsed}[{bar}] {self.what}{left}"
 
-    def __init__(self, what: str) -> None:
-        super().__init__("")
-        self._what = what
-        self._redraws = sys.stderr.isatty()
-        self.every = 1.0 if self._redraws else PROGRESS_INTERVAL
+    def _run(self) -> None:
+        while not self._over.wait(TERMINAL_INTERVAL):
+            if self._active[-1] is self:
+                self._show()
 
-    def draw(self, share: float) -> None:
-        """Draw the bar. `share` is the completed fraction, from 0 to 1."""
-        full = int(min(max(share, 0.0), 1.0) * WIDTH)
-        line = f"dpu-lab: {self._seconds():5.0f} s  [{'#' * full}{'.' * (WIDTH - full)}] {self._what}"
-        print(
-            f"\r\x1b[K{line}" if self._redraws else line, end="" if self._redraws else "\n", file=sys.stderr, flush=True
-        )
-
-    def close(self) -> None:
-        """Finish the bar's line."""
-        if self._redraws:
-            print(file=sys.stderr)
+    def _show(self) -> None:
+        now = time.monotonic()
+        if self._on_terminal:
+            # A line that wraps could not be redrawn.
+            line = self.line()[: shutil.get_terminal_size().columns - 1]
+            print(f"\r\x1b[K{line}", end="", file=sys.stderr, flush=True)
+        elif now >= max(Progress._logged_at + LOG_INTERVAL, self._quiet_until):
+            Progress._logged_at = now
+            print(self.line(), file=sys.stderr, flush=True)

@@ -10,7 +10,7 @@ from dpu_shared import node_report
 from dpu_shared.node_report import State
 from tools.images.archives import agent_archive
 from tools.images.registry_server import digest_of, plain_registry
-from tools.lab.demo_steps import DemoHooks, Steps, report_ready, wait
+from tools.lab.demo_steps import DemoHooks, Steps, report
 from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage
 from tools.programs.errors import LabError
@@ -29,7 +29,7 @@ class VirtualDpu(DemoHooks):
 
     timeout = TIMEOUT
     config: Mapping[str, Any] = {"hostConfig": {"maxDisruption": "LinkFlap"}}
-    note = ""
+    note = f"{NODE} is a virtual BlueField-2, with a real kernel, Open vSwitch and agent, and carries real packets."
 
     def __init__(self, member: Member, archive: Path) -> None:
         self._member = member
@@ -46,9 +46,7 @@ class VirtualDpu(DemoHooks):
         with steps.waiting(f"{NODE} pulls its agent from a registry and configures itself"):
             _wait_for_report(lab, ready=True)
         steps.say(f"the agent on {NODE} reports Ready: switchdev mode, hardware offload, c1pf0hpf in br-ex")
-        report_ready(lab, stage, DPUS[1:])
-        wait(stage, steps, "HostsConfigured", timeout=TIMEOUT)
-        steps.say(f"HostsConfigured: {len(DPUS)} of {len(DPUS)} DPUs, two of which are played")
+        report(lab, stage, DPUS[1:])
 
     def serving(self, lab: Lab, steps: Steps) -> None:
         """Send the host's packets through flows like ovnkube's, before and after the driver recreates its port."""
@@ -59,9 +57,9 @@ class VirtualDpu(DemoHooks):
         steps.say(f"the host's ping passes {NODE}, through flows like ovnkube's that name its port by number {number}")
         with steps.waiting(f"removing {dpu.HOST_PORT}"):
             vm.knob(0, "host_pf", 0)
-            report = _wait_for_report(lab, ready=False)
+            fault = _wait_for_report(lab, ready=False)
             _expect_ping(vm, passes=False)
-        steps.say(f"the driver removes the host's representor: the ping fails, and {NODE} reports {report.state}")
+        steps.say(f"the driver removes the host's representor: the ping fails, and {NODE} reports {fault.state}")
         with steps.waiting(f"waiting for the agent to restore {dpu.HOST_PORT}"):
             vm.sh("ip netns del host")
             vm.knob(0, "host_pf", 1)
@@ -74,8 +72,8 @@ class VirtualDpu(DemoHooks):
 
 def _wait_for_report(lab: Lab, *, ready: bool) -> node_report.NodeReport:
     def reported() -> node_report.NodeReport | None:
-        report = node_report.parse(lab.infra.admin.get("v1/Node", NODE)["metadata"]["annotations"])
-        return report if report and (report.state is State.READY) == ready else None
+        found = node_report.parse(lab.infra.admin.get("v1/Node", NODE)["metadata"]["annotations"])
+        return found if found and (found.state is State.READY) == ready else None
 
     return eventually(reported, f"{NODE} to report {'Ready' if ready else 'a fault'}", timeout=TIMEOUT, every=0.5)
 

@@ -1,6 +1,6 @@
 """Make the virtual DPU a node of the lab's infra cluster by simulating its kubelet and machine-config-daemon.
 
-The Node already exists, and kwok keeps it alive and simulates its pods. The rest is real: the machine gets its files
+The Node already exists, and its kubelet and its pods are simulated. The rest is real: the machine gets its files
 from the pool's rendered MachineConfig and reboots, and the agent reports with the kubelet's certificate.
 """
 

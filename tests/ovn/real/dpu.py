@@ -11,7 +11,7 @@ from tests.ovn.real.cluster import DPU, INFRA_NAMESPACE
 from tests.ovn.real.kubelet import Kubelet, describe
 from tests.ovn.real.switch import TUN, Switch
 from tests.ovn.real.systemd_standin import Systemd
-from tools.lab.cluster import kwok
+from tools.lab.kubelets import faults
 
 OVNKUBE = "ovnkube-controller"
 PROBE_SECONDS = 3
@@ -135,9 +135,9 @@ class Dpu(Kubelet):
             ovnkube.stop()
 
     def _report_readiness(self):
-        """Make kwok, which simulates this pod in the infra cluster, report the real readiness."""
+        """Make this pod's simulated kubelet in the infra cluster report the real readiness."""
         hold = None if self.ready else "true"
         for pod in self._cluster.infra.list("v1/Pod", INFRA_NAMESPACE, labels="app=ovnkube-node"):
-            if pod["spec"].get("nodeName") == DPU and pod["metadata"].get("annotations", {}).get(kwok.HOLD) != hold:
-                patch = {"metadata": {"annotations": {kwok.HOLD: hold}}}
+            if pod["spec"].get("nodeName") == DPU and pod["metadata"].get("annotations", {}).get(faults.HOLD) != hold:
+                patch = {"metadata": {"annotations": {faults.HOLD: hold}}}
                 self._cluster.infra.patch("v1/Pod", pod["metadata"]["name"], patch, INFRA_NAMESPACE)

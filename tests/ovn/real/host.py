@@ -2,7 +2,8 @@
 
 from tests.ovn.real.worker import DPU_HOST, Worker
 from tools.lab.cluster import mco, mco_rules
-from tools.lab.hosts import kubelet, neighbours, sriov_operator
+from tools.lab.hosts import neighbours, sriov_operator
+from tools.lab.kubelets import kubelet
 
 
 class Host(Worker):
@@ -40,4 +41,4 @@ class Host(Worker):
         reaches_services = self._dpu.ready if on_dpu else ready
         devices = sriov_operator.run_device_plugin(tenant, node, gated=gated, reaches_services=reaches_services)
         kubelet.report_pod(tenant, pod, None if ready else kubelet.Failure("ovnkube has not written its CNI file"))
-        kubelet.report_node(tenant, node, has_pod_network=ready, devices=devices)
+        kubelet.report_node(tenant, node, "" if ready else neighbours.NO_NETWORK, devices)

@@ -66,6 +66,16 @@ def namespace_of(item: Object) -> str | None:
     return namespace
 
 
+def annotations_of(item: Object) -> dict[str, str]:
+    return item["metadata"].get("annotations") or {}
+
+
+def is_ready(item: Object) -> bool:
+    """Return whether a Node or Pod has the condition Ready=True."""
+    conditions = item.get("status", {}).get("conditions") or []
+    return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
+
+
 class Client:
     """A client for one API server and one user."""
 

@@ -58,7 +58,7 @@ class Ports:
     etcd_peer: int
     controllers: int
     scheduler: int
-    kwok: int
+    kubelets: int
 
     @classmethod
     def choose(cls) -> "Ports":
@@ -74,13 +74,6 @@ class ControlPlane:
         self.folder = folder
         self.controllers = controllers
         self.detach = detach
-        self.node_lease = 40
-        """Node lease duration in seconds.
-
-        Leases are renewed four times per duration. 0 disables leases, and nodes then stay Ready without them.
-        """
-        self.kwok_workers = 4
-        """The number of nodes and pods that kwok updates in parallel."""
         self.memory = "800MiB"
         """The soft memory limit (GOMEMLIMIT) of each process.
 
@@ -191,18 +184,18 @@ class ControlPlane:
 
     def _reach(self) -> list[str]:
         """Return the API server's options for how it and the nodes reach each other."""
+        client = self.authority.client("kube-apiserver-kubelet-client", ("system:masters",))
+        cert, key = client.write(self.folder / "pki", "kubelet-client")
+        identity = (f"--kubelet-client-certificate={cert}", f"--kubelet-client-key={key}")
         if self.node_network_address is None:
             return [
                 "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
-                # Only kwok nodes have an ExternalIP, on loopback, so the server never contacts DNS or another machine.
-                "--kubelet-preferred-address-types=ExternalIP",
+                # Only simulated nodes have an ExternalIP, on loopback, so the server contacts no other machine.
+                "--kubelet-preferred-address-types=ExternalIP", *identity,
             ]  # fmt: skip
-        client = self.authority.client("kube-apiserver-kubelet-client", ("system:masters",))
-        cert, key = client.write(self.folder / "pki", "kubelet-client")
         return [
             "--bind-address=0.0.0.0", f"--advertise-address={self.node_network_address}",
-            "--kubelet-preferred-address-types=InternalIP", f"--kubelet-client-certificate={cert}",
-            f"--kubelet-client-key={key}",
+            "--kubelet-preferred-address-types=InternalIP", *identity,
         ]  # fmt: skip
 
     def wait_api(self, timeout: float = 60) -> None:
@@ -235,7 +228,8 @@ class ControlPlane:
                 f"--cert-dir={made}",
                 "--use-service-account-credentials=true",
                 f"--controllers={controllers}",
-                f"--node-monitor-grace-period={self.node_lease + 10 if self.node_lease else 86400}s",
+                # Simulated kubelets send no heartbeats.
+                *([] if self.node_network_address else ["--node-monitor-grace-period=8760h"]),
                 f"--service-account-private-key-file={made / 'accounts.key'}",
                 f"--root-ca-file={made / 'ca.crt'}",
                 f"--cluster-signing-cert-file={made / 'ca.crt'}",
@@ -358,7 +352,7 @@ class ControlPlane:
             (self.admin_kubeconfig, self.access("dpu-lab-admin", masters)),
             (self.direct_kubeconfig, self.access("dpu-lab-admin", masters, direct=True)),
             (self.folder / "controllers.kubeconfig", self.access("dpu-lab-controllers", masters, direct=True)),
-            (self.folder / "kwok.kubeconfig", self.access("dpu-lab-kwok", masters, direct=True)),
+            (self.folder / "kubelets.kubeconfig", self.access("dpu-lab-kubelets", masters, direct=True)),
             (self.folder / "mco.kubeconfig", self.access("dpu-lab-mco", masters, direct=True)),
         ):
             file.touch(mode=0o600)

@@ -5,7 +5,7 @@ import http.client
 import threading
 from collections.abc import Callable
 
-from tools.lab.cluster.client import ApiError, Client, Object, name_of
+from tools.lab.cluster.client import ApiError, Client, Object, name_of, namespace_of
 
 CONNECTION_ERRORS = (OSError, http.client.HTTPException, ApiError, ValueError, AttributeError)
 """The exceptions that a reader may get when its connection is closed."""
@@ -50,7 +50,7 @@ class Informer:
         self._thread.join(5)
 
     def items(self) -> dict[str, Object]:
-        """Return the objects by name."""
+        """Return the objects by name, or by `NAMESPACE/NAME` if they are from all namespaces."""
         with self._lock:
             return dict(self._items)
 
@@ -61,16 +61,20 @@ class Informer:
         resource version has been deleted, and is ignored.
         """
         with self._lock:
-            known = self._items.get(name_of(item))
+            known = self._items.get(self._key(item))
             taken = _version(item) >= (self._seen if known is None else _version(known))
             if taken:
-                self._items[name_of(item)] = item
+                self._items[self._key(item)] = item
         if taken and self._has_changed(known, item):
             self._changed()
 
     def follow_once(self) -> None:
         """List once, then process events until the server closes the watch."""
         self._follow(self._list())
+
+    def _key(self, item: Object) -> str:
+        namespace = None if self._namespace else namespace_of(item)
+        return f"{namespace}/{name_of(item)}" if namespace else name_of(item)
 
     def _run(self) -> None:
         while not self._stop.is_set():
@@ -81,7 +85,7 @@ class Informer:
     def _list(self) -> str:
         response = self._client.request("GET", self._client.resource(self.kind).path(self._namespace))
         with self._lock:
-            self._items = {name_of(item): item for item in response.get("items") or []}
+            self._items = {self._key(item): item for item in response.get("items") or []}
             self._seen = _version(response)
         self.synced.set()
         self._changed()
@@ -99,11 +103,11 @@ class Informer:
     def _take(self, item: Object, *, deleted: bool) -> bool:
         """Apply a watch event to the cache and return whether it is a relevant change."""
         with self._lock:
-            known = self._items.get(name_of(item))
+            known = self._items.get(self._key(item))
             if known is None or _version(known) <= _version(item):
-                self._items.pop(name_of(item), None)
+                self._items.pop(self._key(item), None)
                 if not deleted:
-                    self._items[name_of(item)] = item
+                    self._items[self._key(item)] = item
             self._seen = _version(item)
         return deleted or self._has_changed(known, item)
 

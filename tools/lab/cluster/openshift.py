@@ -68,6 +68,11 @@ class Definitions:
         wait_established(admin, names)
 
 
+def download() -> None:
+    """Download the CRDs now, instead of while the lab starts."""
+    gobuild.module_folder("openshift", MODULE)
+
+
 def wait_established(admin: Client, names: set[str], timeout: float = 30) -> None:
     """Wait until each named CRD is Established and can be listed. Until then, lists fail with 404 or 429."""
 

@@ -6,14 +6,17 @@ It keeps no state of its own, and needs only a few methods of `Client`, so the u
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from tools.lab.cluster import daemon_rules, kwok, mco, mco_rules
-from tools.lab.cluster.client import Client, Object, name_of, namespace_of
-from tools.lab.hosts import kubelet, ovnkube, sriov_operator
-from tools.lab.hosts.workers import NETWORK_LABEL
+from tools.lab.cluster import daemon_rules, mco, mco_rules
+from tools.lab.cluster.client import Client, Object, is_ready, name_of, namespace_of
+from tools.lab.hosts import ovnkube, sriov_operator
+from tools.lab.hosts.workers import NETWORK_LABEL, daemon_set_pod
+from tools.lab.kubelets import faults, kubelet
 from tools.lab.tenant.tenant import NAMESPACE
 
 FULL, ON_HOST = "ovnkube-node", "ovnkube-node-dpu-host"
 """The tenant's DaemonSets for nodes with their own network, and for those with a DPU."""
+NO_NETWORK = "container runtime network not ready: no CNI configuration file"
+"""Why a host is NotReady while its ovnkube is not."""
 
 
 @dataclass(frozen=True)
@@ -25,7 +28,9 @@ class _DpuPod:
 
 def step(tenant: Client, infra: Client, hosts: Collection[str], *, only_cordoned: bool = False) -> None:
     """Bring the pods and Nodes of the hosts, and the pods on their DPUs, in line with the state of both clusters."""
-    kubelet.finish_terminations(tenant)
+    for pod in tenant.list("v1/Pod"):
+        if "deletionTimestamp" in pod["metadata"]:
+            kubelet.sync_pod(tenant, pod)
     gated = sriov_operator.render_device_plugin(tenant)
     dpu_pods = list(_dpu_pods(infra))
     for each in dpu_pods:
@@ -56,7 +61,7 @@ def ovnkube_pod(tenant: Client, node: Object) -> Object:
     """Return the host's ovnkube pod, of the DaemonSet that its label selects (CNO's bindata/network/ovn-kubernetes)."""
     wanted, other = (ON_HOST, FULL) if NETWORK_LABEL in node["metadata"]["labels"] else (FULL, ON_HOST)
     tenant.delete("v1/Pod", f"{other}-{name_of(node)}", NAMESPACE, grace=0)
-    return kubelet.daemon_set_pod(tenant, NAMESPACE, wanted, name_of(node))
+    return daemon_set_pod(tenant, NAMESPACE, wanted, name_of(node))
 
 
 def _run_host(tenant: Client, infra: Client, node: Object, serving: _DpuPod | None, *, gated: bool) -> None:
@@ -65,8 +70,8 @@ def _run_host(tenant: Client, infra: Client, node: Object, serving: _DpuPod | No
     served = False
     if serving is not None:
         failure = ovnkube.start_on_dpu(tenant, node, infra.get("v1/Node", serving.dpu), serving.variables)
-        served = failure is None and kwok.FAIL not in mco_rules.annotations(serving.pod)
-        if kwok.FAIL not in mco_rules.annotations(serving.pod):
+        served = failure is None and faults.FAIL not in mco_rules.annotations(serving.pod)
+        if faults.FAIL not in mco_rules.annotations(serving.pod):
             kubelet.report_pod(infra, serving.pod, failure)
     failure = None if uses_dpu else ovnkube.start_full(tenant, node, has_switch=switch)
     reaches_services = served if uses_dpu else failure is None
@@ -75,7 +80,7 @@ def _run_host(tenant: Client, infra: Client, node: Object, serving: _DpuPod | No
         has_function = _has_management_functions(tenant, devices)
         failure = ovnkube.start_on_host(tenant, node, has_switch=switch, has_function=has_function)
     kubelet.report_pod(tenant, pod, failure)
-    kubelet.report_node(tenant, node, has_pod_network=failure is None, devices=devices)
+    kubelet.report_node(tenant, node, NO_NETWORK if failure else "", devices)
     _run_workloads(tenant, node, has_network=reaches_services and failure is None)
 
 
@@ -98,7 +103,7 @@ def _has_management_functions(tenant: Client, devices: dict[str, str]) -> bool:
 def _run_workloads(tenant: Client, node: Object, *, has_network: bool) -> None:
     """Start the scheduled pods. On a host, one without a virtual function gets no network (cni/cni.go)."""
     for pod in tenant.list("v1/Pod", fields=f"spec.nodeName={name_of(node)}"):
-        if kwok.is_ready(pod) or pod["metadata"].get("labels", {}).get("app") in (FULL, ON_HOST, sriov_operator.PLUGIN):
+        if is_ready(pod) or pod["metadata"].get("labels", {}).get("app") in (FULL, ON_HOST, sriov_operator.PLUGIN):
             continue
         requests = (each.get("resources", {}).get("requests", {}) for each in pod["spec"]["containers"])
         lacks_function = NETWORK_LABEL in node["metadata"]["labels"] and not any(

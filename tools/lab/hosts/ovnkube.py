@@ -7,7 +7,6 @@ has written its annotations.
 import json
 
 from tools.lab.cluster.client import Client, Object, name_of
-from tools.lab.hosts.kubelet import Failure
 from tools.lab.hosts.workers import (
     CHASSIS_ID,
     DPU_HOST_ADDR,
@@ -19,6 +18,7 @@ from tools.lab.hosts.workers import (
     own_annotations,
     system_id,
 )
+from tools.lab.kubelets.kubelet import Failure
 
 _CONTAINER = "ovnkube-controller"
 

@@ -2,8 +2,8 @@
 
 from tools.lab.cluster import mco_rules
 from tools.lab.cluster.client import Client, Object, name_of
-from tools.lab.hosts import kubelet
-from tools.lab.hosts.workers import SRIOV
+from tools.lab.hosts.workers import SRIOV, daemon_set_pod
+from tools.lab.kubelets import kubelet
 
 POLICY = "sriovnetwork.openshift.io/v1/SriovNetworkNodePolicy"
 CONFIG = "sriovnetwork.openshift.io/v1/SriovOperatorConfig"
@@ -45,14 +45,14 @@ def run_device_plugin(api: Client, node: Object, *, gated: bool, reaches_service
     policies = [each["spec"] for each in api.list(POLICY) if each["spec"]["nodeSelector"].items() <= labels.items()]
     if not policies:
         return {}
-    pod = kubelet.daemon_set_pod(api, SRIOV, PLUGIN, name_of(node))
+    pod = daemon_set_pod(api, SRIOV, PLUGIN, name_of(node))
     boot = f"{node['status']['nodeInfo']['bootID']} {mco_rules.annotations(node).get(mco_rules.CURRENT)}"
     if mco_rules.annotations(pod).get(_STARTED_IN_BOOT) != boot:
         if gated and not reaches_services:
             error = "failed to set annotation on pod: dial tcp 172.30.0.1:443: i/o timeout"
             kubelet.report_pod(api, pod, kubelet.Failure(error, _INIT_CONTAINER, init=True))
             return {}
-        api.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {_STARTED_IN_BOOT: boot}}}, SRIOV)
+        pod = api.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {_STARTED_IN_BOOT: boot}}}, SRIOV)
     kubelet.report_pod(api, pod, None)
     return {f"openshift.io/{policy['resourceName']}": str(_count(policy)) for policy in policies}
 

@@ -101,6 +101,22 @@ def card_state(node: Object, **fields: object) -> Object:
     }
 
 
+def daemon_set_pod(api: Client, namespace: str, app: str, node: str) -> Object:
+    """Return a DaemonSet's pod on a node, and create it if it is missing, as its controller would."""
+    name = f"{app}-{node}"
+    if pod := api.find("v1/Pod", name, namespace):
+        return pod
+    uid = api.get("apps/v1/DaemonSet", app, namespace)["metadata"]["uid"]
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": app, "uid": uid, "controller": True}
+    metadata = {"name": name, "namespace": namespace, "labels": {"app": app}, "ownerReferences": [owner]}
+    spec = {
+        "nodeName": node, "hostNetwork": True, "tolerations": [{"operator": "Exists"}],
+        "containers": [{"name": app, "image": app}],
+    }  # fmt: skip
+    api.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": namespace}})
+    return api.apply({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+
+
 def system_id(machine: str) -> str:
     """Return the ID that a machine's Open vSwitch keeps on its disk."""
     return str(uuid.uuid5(uuid.NAMESPACE_DNS, machine))

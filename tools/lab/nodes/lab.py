@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tools.images.registry_server import Registry, build_layer, program
-from tools.lab.cluster import kwok, openshift
-from tools.lab.cluster.client import name_of
+from tools.lab.cluster import openshift
+from tools.lab.cluster.client import is_ready, name_of
 from tools.lab.cluster.controlplane import ControlPlane
 from tools.lab.lab import Lab
 from tools.lab.nodes import cgroups, join, network, system
@@ -25,10 +25,11 @@ _TENANT_CONTROLLERS = (
 
 def prepare() -> None:
     """Build and download everything that a `NodeLab` needs. It can't do so itself, because its network is isolated."""
+    binaries.require_newest_kubernetes()  # an API server must be as new as its kubelets
     system.system()
     cgroups.parents()
     binaries.find((*binaries.NEEDED, "pause"))
-    openshift.Definitions.read(())
+    openshift.download()
     debs.installed({"ip": "iproute2"})
     program()
 
@@ -65,7 +66,7 @@ class NodeLab(Lab):
 
         def ready() -> bool:
             node = cluster.admin.find("v1/Node", name)
-            return node is not None and node["status"]["nodeInfo"]["bootID"] == boot_id and kwok.is_ready(node)
+            return node is not None and node["status"]["nodeInfo"]["bootID"] == boot_id and is_ready(node)
 
         eventually(ready, f"{name} to be Ready", timeout=90, on_timeout=self.nodes[name].journal)
 

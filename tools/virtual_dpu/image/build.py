@@ -13,7 +13,7 @@ from pathlib import Path
 
 from tools.programs import artifacts, processes
 from tools.programs.errors import LabError
-from tools.programs.progress import PROGRESS_INTERVAL, Progress
+from tools.programs.progress import Progress
 from tools.virtual_dpu import paths
 from tools.virtual_dpu.image import guestkernel, kernel, needs, payload, rootfs
 from tools.virtual_dpu.image.keys import digest
@@ -135,29 +135,25 @@ def wake(agent: GuestAgent, *, timeout: float) -> None:
 
 def wait_running(agent: GuestAgent, *, timeout: float = BOOT_TIMEOUT, failing: str = "") -> None:
     """Wait until systemd has finished booting. Raise LabError if any unit other than `failing` has failed."""
-    progress = Progress("[boot]")
     deadline = Deadline(timeout)
-    reported = time.monotonic()
     # Block in one command, because polling would occupy a whole guest CPU.
-    wait = ["timeout", str(PROGRESS_INTERVAL), "systemctl", "is-system-running", "--wait"]
-    while True:
-        try:
-            state = agent.run(wait, timeout=PROGRESS_INTERVAL + 30).stdout.strip()
-        except GuestSilentError:
-            state = "not there yet"
-            time.sleep(0.1)
-        if state == "running":
-            return
-        if state == "degraded":
-            failed = agent.run(["systemctl", "--failed", "--plain", "--no-legend"]).stdout
-            if failing and [line.split()[0] for line in failed.splitlines()] == [failing]:
+    wait = ["timeout", "8", "systemctl", "is-system-running", "--wait"]
+    with Progress("waiting for the virtual DPU to boot"):
+        while True:
+            try:
+                state = agent.run(wait, timeout=40).stdout.strip()
+            except GuestSilentError:
+                state = "not there yet"
+                time.sleep(0.1)
+            if state == "running":
                 return
-            raise LabError(f"In the guest, units failed:\n{failed}", "See the console's log.")
-        if deadline.over():
-            raise LabError(f"The guest was {state} after {timeout:g} s.", "See the console's log.")
-        if time.monotonic() - reported >= PROGRESS_INTERVAL:
-            progress.say("waiting for the virtual DPU to boot")
-            reported = time.monotonic()
+            if state == "degraded":
+                failed = agent.run(["systemctl", "--failed", "--plain", "--no-legend"]).stdout
+                if failing and [line.split()[0] for line in failed.splitlines()] == [failing]:
+                    return
+                raise LabError(f"In the guest, units failed:\n{failed}", "See the console's log.")
+            if deadline.over():
+                raise LabError(f"The guest was {state} after {timeout:g} s.", "See the console's log.")
 
 
 @contextmanager
@@ -231,17 +227,15 @@ def _save(what: Machine, doing: str, become: Callable[[Qmp, GuestAgent], None], 
         ["qemu-img", "create", "-q", "-f", "qcow2", "-b", what.root, "-F", what.root_format, overlay],
     )
     folder = Path(tempfile.mkdtemp(prefix="dpu-boot-"))
-    progress = Progress("[boot]")
+    machine = replace(what, folder=folder, root=overlay, root_format="qcow2", keep_root=True)
     turn.take()
-    progress.say(doing)
     try:
-        with running(replace(what, folder=folder, root=overlay, root_format="qcow2", keep_root=True)) as (qmp, agent):
+        with Progress(doing), running(machine) as (qmp, agent):
             become(qmp, agent)
             agent.close()
             qmp.execute("stop")
             qmp.migrate(f"exec:cat > {target / 'state'}", timeout=120)
             qmp.execute("quit")
-        progress.say("the machine is saved")
     finally:
         turn.give_back()
         shutil.rmtree(folder, ignore_errors=True)

@@ -8,7 +8,6 @@ import (
 	_ "time/tzdata" // for CronJobs
 
 	"github.com/spf13/pflag"
-	"go.etcd.io/etcd/server/v3/etcdmain"
 	_ "k8s.io/client-go/plugin/pkg/client/auth"
 	"k8s.io/component-base/cli"
 	"k8s.io/component-base/logs"
@@ -20,16 +19,10 @@ import (
 	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
 	controllers "k8s.io/kubernetes/cmd/kube-controller-manager/app"
 	scheduler "k8s.io/kubernetes/cmd/kube-scheduler/app"
-	"sigs.k8s.io/kwok/pkg/config"
-	kwok "sigs.k8s.io/kwok/pkg/kwok/cmd"
-	"sigs.k8s.io/kwok/pkg/log"
-	"sigs.k8s.io/kwok/pkg/utils/signals"
 )
 
 func main() {
 	switch name := filepath.Base(os.Args[0]); name {
-	case "etcd":
-		etcdmain.Main(os.Args)
 	case "kube-apiserver":
 		os.Exit(cli.Run(apiserver.NewAPIServerCommand()))
 	case "kube-controller-manager":
@@ -42,34 +35,14 @@ func main() {
 		if err := cli.RunNoErrOutput(kubectl.NewDefaultKubectlCommand()); err != nil {
 			util.CheckErr(err)
 		}
-	case "kwok":
-		dropVersionFlag()
-		if err := runKwok(); err != nil {
-			fmt.Fprintln(os.Stderr, "error:", err)
-			os.Exit(1)
-		}
 	default:
 		fmt.Fprintf(os.Stderr, "error: There is no program %q in here. Call it by a link of that program's name.\n", name)
 		os.Exit(2)
 	}
 }
 
-func runKwok() error {
-	flags := pflag.NewFlagSet("global", pflag.ContinueOnError)
-	flags.ParseErrorsAllowlist.UnknownFlags = true
-	flags.Usage = func() {}
-	ctx, _ := log.InitFlags(signals.SetupSignalContext(), flags)
-	ctx, err := config.InitFlags(ctx, flags)
-	if err != nil {
-		return err
-	}
-	command := kwok.NewCommand(ctx)
-	command.PersistentFlags().AddFlagSet(flags)
-	return command.ExecuteContext(ctx)
-}
-
 // dropVersionFlag takes away the --version that the control plane's packages give to every program they are linked into:
-// kwok has one of its own, and kubectl has none.
+// kubectl has none.
 func dropVersionFlag() {
 	kept := pflag.NewFlagSet(os.Args[0], pflag.ExitOnError)
 	pflag.CommandLine.VisitAll(func(each *pflag.Flag) {

@@ -7,7 +7,8 @@ from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.model.objects import ref_of
 from tests.unit.operator.commands.hosts.clusters import policy
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST
-from tools.lab.cluster import daemon_rules, kwok, mco_rules
+from tools.lab.cluster import daemon_rules, mco_rules
+from tools.lab.cluster.client import is_ready
 from tools.lab.hosts import neighbours, workers
 
 TAINT = {"key": "dpu.openshift.io/host", "effect": "NoSchedule"}
@@ -62,7 +63,7 @@ def test_device_plugin_gate_leaves_a_host_without_functions(world):
     world.label(HOST, **{workers.NETWORK_LABEL: ""})
     world.settle()
     assert world.node()["status"]["allocatable"]["openshift.io/mgmtvf"] == "0"
-    assert not kwok.is_ready(world.node())
+    assert not is_ready(world.node())
 
 
 def test_webhook_rejects_a_dpu_that_keeps_its_own_id(masked, command):
@@ -136,7 +137,7 @@ def labelled_by_hand(bare):
     bare.label(HOST, **{workers.NETWORK_LABEL: ""})
     bare.settle()
     assert neighbours.has_switch(bare.api, bare.node())
-    assert not kwok.is_ready(bare.node())
+    assert not is_ready(bare.node())
     return bare
 
 

@@ -14,7 +14,8 @@ from dpu_operator.model.objects import Ref
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, pod
 from tests.unit.operator.test_cli import CONFIG, is_error_with_hint
 from tools.lab.cluster import mco_rules
-from tools.lab.hosts import kubelet, workers
+from tools.lab.hosts import workers
+from tools.lab.kubelets import kubelet
 
 
 def test_dry_run_shows_checks_and_steps(world, command):

@@ -24,9 +24,10 @@ from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters, obj
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import example_config
-from tools.lab.cluster import daemon_rules, kwok, mco, mco_rules
-from tools.lab.cluster.client import name_of
+from tools.lab.cluster import daemon_rules, mco, mco_rules
+from tools.lab.cluster.client import is_ready, name_of
 from tools.lab.hosts import neighbours, workers
+from tools.lab.kubelets import faults
 
 HOST, DPU = HOSTS[0], "dpu-0"
 SHOP = "shop"
@@ -140,7 +141,12 @@ class World(Clusters):
         for number in range(len(self.hosts)):
             dpu = f"dpu-{number}"
             self.report(dpu, host_pf_macs=(mac_of(number),))
-            made = obj(POD, f"ovnkube-node-{number}", "tenant-1", spec={"nodeName": dpu})
+            made = obj(
+                POD,
+                f"ovnkube-node-{number}",
+                "tenant-1",
+                spec={"nodeName": dpu, "containers": [{"name": "ovnkube-controller"}]},
+            )
             made["metadata"]["labels"] = {"app": "ovnkube-node"}
             self.infra.put(made)
 
@@ -172,7 +178,7 @@ class World(Clusters):
     def break_dpu_pod(self, message, number=0):
         exited = {"terminated": {"exitCode": 1, "message": message}}
         status = {"conditions": [], "containerStatuses": [{"name": "ovnkube-controller", "lastState": exited}]}
-        patch = {"metadata": {"annotations": {kwok.FAIL: message}}, "status": status}
+        patch = {"metadata": {"annotations": {faults.FAIL: message}}, "status": status}
         self.infra_api.patch("v1/Pod", f"ovnkube-node-{number}", patch, "tenant-1")
 
     # Methods that tests use to inspect the clusters
@@ -202,8 +208,8 @@ class World(Clusters):
     def assert_served(self, *, cordoned=False):
         assert self.labels().keys() >= {workers.NETWORK_LABEL, workers.POOL_LABEL}
         assert not neighbours.has_switch(self.api, self.node())
-        assert kwok.is_ready(self.node())
-        assert kwok.is_ready(self.infra_api.get("v1/Pod", "ovnkube-node-0", "tenant-1"))
+        assert is_ready(self.node())
+        assert is_ready(self.infra_api.get("v1/Pod", "ovnkube-node-0", "tenant-1"))
         assert [taint["key"] for taint in self.node()["spec"]["taints"]] == ["dpu.openshift.io/host"]
         assert self.cordoned() == cordoned
 
@@ -213,7 +219,7 @@ class World(Clusters):
         assert self.annotations()[workers.CHASSIS_ID] == workers.system_id(HOST)
         assert self.annotations()[mco_rules.STATE] == "Done"
         assert neighbours.has_switch(self.api, self.node())
-        assert kwok.is_ready(self.node())
+        assert is_ready(self.node())
         assert not self.node()["spec"].get("taints")
         assert self.cordoned() == cordoned
 

@@ -1,0 +1,12 @@
+// etcd, for machines on which Debian's package cannot be used.
+package main
+
+import (
+	"os"
+
+	"go.etcd.io/etcd/server/v3/etcdmain"
+)
+
+func main() {
+	etcdmain.Main(os.Args)
+}

@@ -1,0 +1,147 @@
+"""Download programs from conda-forge and Debian into the cache, at pinned versions and with checked hashes.
+
+None of them needs a library beyond glibc, so each is a single archive that works wherever it is unpacked.
+"""
+
+import hashlib
+import http.client
+import os
+import platform
+import shutil
+import urllib.request
+from dataclasses import dataclass
+from pathlib import Path
+
+from tools.programs import artifacts, debs, directories
+from tools.programs.errors import LabError
+from tools.programs.progress import Progress
+
+KUBERNETES = (1, 34)
+"""The version of the packaged control plane."""
+
+
+@dataclass(frozen=True)
+class Package:
+    """An archive for x86-64, by its path in conda-forge or in a Debian mirror."""
+
+    path: str
+    sha256: str
+    programs: tuple[str, ...]
+
+    @property
+    def file(self) -> str:
+        return Path(self.path).name
+
+    @property
+    def origin(self) -> str:
+        return "Debian" if self.path.endswith(".deb") else "conda-forge"
+
+
+PACKAGES = (
+    Package(
+        # conda-forge's etcd is 3.4, which is too old for the API server's watch cache.
+        "pool/main/e/etcd/etcd-server_3.5.16-4_amd64.deb",
+        "0875921bb0d023f2af9b8e15cdfbe417a03e65731345fb832c40f9c2dd72967b",
+        ("etcd",),
+    ),
+    Package(
+        "linux-64/kubernetes-server-1.34.3-h6950dcc_0.conda",
+        "631a0431adb3dde7c9599b4dc0f8b8b2c53d2c7bb3b1dc558f66adef0024c907",
+        ("kube-apiserver", "kube-controller-manager", "kube-scheduler"),
+    ),
+    Package(
+        "linux-64/kubernetes-client-1.34.3-h6950dcc_0.conda",
+        "1d64241b9bc5bd6513094543b98e19ce80918b9df392cee6e001aebaafadcc8e",
+        ("kubectl",),
+    ),
+    Package(
+        "linux-64/syft-1.44.0-hfc2019e_0.conda",
+        "52dd0df33a38f6c4d226431bba6da36e6af9a7ed85d1f30c6909bb307bca5f90",
+        ("syft",),
+    ),
+    Package(
+        "linux-64/cosign-3.0.4-ha1ccbab_0.conda",
+        "047e710de2ebe65c847d811f9f9d8cc39fec1ecca160ef2d38522bd5e825793b",
+        ("cosign",),
+    ),
+)
+
+
+def providing(name: str) -> Package | None:
+    """Return the package that has a program, if there is one."""
+    return next((package for package in PACKAGES if name in package.programs), None)
+
+
+def program(name: str) -> Path:
+    """Return the path of a packaged program, and download it if necessary.
+
+    Raises:
+        LabError: the package is not for this machine, cannot be downloaded, or has another hash.
+    """
+    package = providing(name)
+    if package is None or platform.machine() != "x86_64":
+        raise LabError(f"The lab knows no package of {name} for {platform.machine()}.", f"Put {name} in PATH.")
+    target = directories.cache() / "packages" / f"{package.programs[0]}-{package.sha256[:16]}"
+    return artifacts.build_once(target, f"downloading {package.file}", lambda new: _install(package, new)) / name
+
+
+def own_or_packaged(name: str) -> Path:
+    """Return the path of a program in PATH, or else that of the packaged one."""
+    return Path(shutil.which(name) or program(name))
+
+
+def _install(package: Package, target: Path) -> None:
+    scratch = target.with_name(f"{target.name}.parts")
+    shutil.rmtree(scratch, ignore_errors=True)  # that of a killed download
+    scratch.mkdir()
+    try:
+        archive, contents = scratch / package.file, scratch / "contents"
+        _download(package, archive)
+        _unpack(package, archive, contents)
+        target.mkdir()
+        for name in package.programs:
+            next(contents.glob(f"**/bin/{name}")).rename(target / name)
+    finally:
+        shutil.rmtree(scratch)
+
+
+def _url(package: Package) -> str:
+    if package.origin == "Debian":
+        return f"{debs.View().mirror().rstrip('/')}/{package.path}"
+    import rattler
+
+    alias = os.environ.get("CONDA_CHANNEL_ALIAS")
+    config = rattler.ChannelConfig(alias.rstrip("/") + "/") if alias else rattler.ChannelConfig()
+    return f"{rattler.Channel('conda-forge', config).base_url}{package.path}"
+
+
+def _download(package: Package, archive: Path) -> None:
+    url, digest = _url(package), hashlib.sha256()
+    remedy = f"Check the connection to {package.origin}, or put {', '.join(package.programs)} in PATH."
+    request = urllib.request.Request(url, headers={"User-Agent": "dpu-lab"})
+    try:
+        with (
+            Progress(f"downloading {package.file}") as progress,
+            urllib.request.urlopen(request, timeout=60) as response,
+            archive.open("wb") as file,
+        ):
+            size = int(response.headers.get("Content-Length") or 0)
+            while chunk := response.read(1 << 18):
+                file.write(chunk)
+                digest.update(chunk)
+                if size:
+                    progress.update(file.tell() / size)
+    except (OSError, ValueError, http.client.HTTPException) as error:
+        raise LabError(f"{url} cannot be downloaded: {error}.", remedy) from error
+    if digest.hexdigest() != package.sha256:
+        raise LabError(f"{url} has the SHA-256 hash {digest.hexdigest()}, expected {package.sha256}.", remedy)
+
+
+def _unpack(package: Package, archive: Path, contents: Path) -> None:
+    if package.origin == "Debian":
+        artifacts.step(f"unpacking {package.file}", ["dpkg-deb", "-x", archive, contents])
+        return
+    from rattler.package_streaming import extract
+
+    with Progress(f"unpacking {package.file}"):
+        extract(archive, contents)
