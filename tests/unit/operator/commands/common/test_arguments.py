@@ -6,8 +6,6 @@ import pytest
 
 from dpu_operator import cli
 
-HOSTS = "hosts -f config.yaml --kubeconfig admin"
-
 
 def parsed(line):
     return cli._parse(line.split())
@@ -17,7 +15,7 @@ def parsed(line):
     ("text", "seconds"), [("90", 90), ("90s", 90), ("1h30m", 5400), ("2d", 172800), ("1h0m1.5s", 3601)]
 )
 def test_timeout_is_read_as_seconds(text, seconds):
-    assert parsed(f"{HOSTS} --timeout {text}").timeout == seconds
+    assert parsed(f"hosts hand-over --timeout {text}").timeout == seconds
 
 
 def test_longest_duration_gives_a_valid_time():
@@ -26,8 +24,8 @@ def test_longest_duration_gives_a_valid_time():
 
 
 def test_numbers_may_be_at_their_limits():
-    arguments = parsed(f"{HOSTS} --primary-networks 999 --max-unavailable 1")
-    assert (arguments.primary_networks, arguments.max_unavailable) == (999, 1)
+    assert parsed("hosts prepare --primary-networks 999").primary_networks == 999
+    assert parsed("hosts hand-over --max-unavailable 1").max_unavailable == 1
 
 
 @pytest.mark.parametrize(
@@ -40,7 +38,7 @@ def test_numbers_may_be_at_their_limits():
         ("gather --since-time 2026-12-21T08:00:00", "is not a valid time"),
         ("gather --log-mib 0", "from 1 to"),
         ("gather --max-dpus ²", "is not a valid number"),
-        (f"{HOSTS} --primary-networks 1000", "from 0 to 999"),
+        ("hosts prepare --primary-networks 1000", "from 0 to 999"),
     ],
 )
 def test_invalid_value_is_a_usage_error(line, message, capsys):

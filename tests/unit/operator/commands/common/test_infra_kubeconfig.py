@@ -20,7 +20,12 @@ COMMANDS = {
     "delete-all": (),
     "check": ("-f", CONFIG),
     "tenant-rbac": ("-f", CONFIG),
-    "hosts": ("-f", CONFIG, "--kubeconfig", "first"),
+    "hosts": ("prepare", "-f", CONFIG, "--tenant-kubeconfig", "first"),
+}
+OTHER_NAMES = {
+    ("check", "--kubeconfig"): "--infra",
+    ("hosts", "--kubeconfig"): "--infra-kubeconfig",
+    ("hosts", "--context"): "--infra-context",
 }
 
 
@@ -68,7 +73,8 @@ def servers(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_selected_context_is_used_and_named_in_errors(command, capsys, servers):
-    code, _, err = run(capsys, command, *COMMANDS[command], "--context", "other")
+    option = OTHER_NAMES.get((command, "--context"), "--context")
+    code, _, err = run(capsys, command, *COMMANDS[command], option, "other")
     assert code == 1
     error = err[err.index("error: ") :]
     assert is_error_with_hint(error)
@@ -80,7 +86,7 @@ def test_selected_context_is_used_and_named_in_errors(command, capsys, servers):
 @pytest.mark.parametrize("command", [*COMMANDS, "run"])
 @pytest.mark.parametrize("option", ["--context", "--kubeconfig"])
 def test_empty_value_is_rejected_before_any_request(command, option, capsys, servers):
-    option = "--infra" if command in {"check", "hosts"} and option == "--kubeconfig" else option
+    option = OTHER_NAMES.get((command, option), option)
     code, _, err = run(capsys, command, *COMMANDS.get(command, ()), option, "")
     assert (code, f"{option}: is empty" in err) == (2, True)
     assert not any(server.callers for server in servers.values())

@@ -13,7 +13,7 @@ from dpu_operator.hosts.observe import POOLS
 from dpu_operator.observe.watches import dpu_permissions
 from tests.unit.operator.commands.hosts.transition.world import HOST, World
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
-from tests.unit.operator.test_cli import CONFIG, run
+from tests.unit.operator.test_cli import run
 
 
 @dataclass
@@ -46,12 +46,12 @@ class Command:
         self._history = []
         world.tenant.read_gate = self._observed
 
-    def __call__(self, *options, code=None):
-        """Run the command with the flags of release 0.2.0."""
-        return self.exactly("-f", CONFIG, "--kubeconfig", "tenant", "--infra", "infra", *options, code=code)
-
-    def verb(self, *words, code=None):
+    def __call__(self, *words, code=None):
+        """Run a verb with the kubeconfigs of both clusters."""
         return self.exactly(*words, "--tenant-kubeconfig=tenant", "--infra-kubeconfig=infra", code=code)
+
+    def confirmed(self, *words, code=None):
+        return self(*words, "--yes", code=code)
 
     def exactly(self, *words, code=None):
         self._history.clear()
@@ -64,14 +64,14 @@ class Command:
         return len(self._history)
 
     def hand_over(self, *options, code=0):
-        return self("--hand-over", HOST, *options, code=code)
+        return self.confirmed("hand-over", HOST, *options, code=code)
 
     def take_back(self, *options, code=0):
-        return self("--take-back", HOST, *options, code=code)
+        return self.confirmed("take-back", HOST, *options, code=code)
 
-    def waits(self, option):
+    def waits(self, verb):
         """Return the wait at which the command gets stuck."""
-        return self(option, HOST, code=130).last_line
+        return self.confirmed(verb, HOST, code=130).last_line
 
     def interrupt_after(self, writes):
         """Press Ctrl-C once, at the first observation after this many more writes."""
@@ -115,7 +115,7 @@ def size():
 
 @pytest.fixture
 def bare(size):
-    """Clusters in which `--apply` has not run."""
+    """Clusters in which `hosts prepare` has not run."""
     return World(size)
 
 

@@ -24,6 +24,7 @@ from dpu_operator.model.objects import Ref
 from dpu_shared.node_report import State
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj, port
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, gateway, mac_of, pod
+from tests.unit.operator.test_cli import CONFIG as RESOURCE_FILE
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import neighbours, sriov_operator, workers
 
@@ -134,7 +135,6 @@ FAILURES = {
         lambda w: w.infra.put(obj(CONFIG_MAP, "ovnkube-node-scripts", "tenant-1", data={"ovnkube.sh": ""})),
         "Upgrade the operator first",
     ),
-    "no resource": (lambda w: w.infra.remove(CONFIG), "is not in the infra cluster"),
     "resource deleted": (lambda w: set_condition(w, "MachineConfigApplied", reason="Removing"), "is being deleted"),
     "not synced": (lambda w: set_condition(w, "TenantObjectsSynced", message="IPv6."), "is False. IPv6."),
     "agent silent": (lambda w: w.report(time=dt.datetime(2026, 1, 1, tzinfo=dt.UTC)), "its agent has not reported for"),
@@ -242,7 +242,7 @@ WARNINGS = {
 }
 
 
-def findings(command, way="--hand-over"):
+def findings(command, way="hand-over"):
     report = json.loads(command(way, HOST, "--dry-run", "-o", "json").out)
     return [(check["result"], check["message"]) for check in report["checks"] if check["result"] != "ok"]
 
@@ -253,6 +253,13 @@ def test_hand_over_is_rejected(world, command, case):
     arrange(world)
     outcome = command.hand_over(code=3)
     assert message in outcome.err
+    assert (outcome.out, world.tenant.writes) == ("", [])
+
+
+def test_hand_over_is_rejected_if_the_resource_is_only_in_a_file(world, command):
+    world.infra.remove(CONFIG)
+    outcome = command.hand_over("-f", RESOURCE_FILE, code=3)
+    assert "is not in the infra cluster" in outcome.err
     assert (outcome.out, world.tenant.writes) == ("", [])
 
 
@@ -273,17 +280,17 @@ def test_command_waits_for_the_device_plugin_to_be_updated(world, command, monke
     world.tenant.patch_now(DEVICE_PLUGIN_REF, {"spec": {"template": {"spec": {"initContainers": [{"name": "init"}]}}}})
     with monkeypatch.context() as stalled:
         stalled.setattr(sriov_operator, "render_device_plugin", lambda _: True)
-        assert "to remove the init container" in command.waits("--hand-over")
+        assert "to remove the init container" in command.waits("hand-over")
     assert world.tenant.writes == []
 
 
 def test_command_waits_for_another_hosts_hand_over(world, command):
     command.interrupt_after(2)
-    command("--hand-over", HOSTS[1], code=130)
+    command.confirmed("hand-over", HOSTS[1], code=130)
     world.tenant.writes.clear()
-    assert command.waits("--hand-over").endswith("and dpu-host-1 is being handed over.")
+    assert command.waits("hand-over").endswith("and dpu-host-1 is being handed over.")
     assert world.tenant.writes == []
-    command("--hand-over", HOSTS[1], code=0)
+    command.confirmed("hand-over", HOSTS[1], code=0)
     command.hand_over()
 
 
@@ -305,7 +312,7 @@ TAKE_BACK_FAILURES = {
 @pytest.mark.parametrize("case", TAKE_BACK_FAILURES)
 def test_take_back_is_rejected(world, command, case):
     command.hand_over()
-    assert findings(command, "--take-back") == []
+    assert findings(command, "take-back") == []
     world.tenant.writes.clear()
     arrange, message = TAKE_BACK_FAILURES[case]
     arrange(world)
@@ -317,11 +324,12 @@ def test_take_back_keeps_the_labels_of_a_host_that_falls_silent(world, command):
     command.hand_over()
     command.meanwhile = lambda: world.cordoned() and world.set_ready(HOST, "Unknown")
     world.tenant.put(pod("web"))
-    assert command.waits("--take-back").startswith(f"Waiting for the kubelet of {HOST} to report.")
+    assert command.waits("take-back").startswith(f"Waiting for the kubelet of {HOST} to report.")
     assert neighbours.is_silent(world.node())
     assert world.labels().keys() >= {workers.NETWORK_LABEL, workers.POOL_LABEL}
 
 
 def test_take_back_rejects_a_dpu(world, command):
-    assert f"{DPU} is a DPU, not a host." in command("--kubeconfig", "infra", "--take-back", DPU, code=3).err
+    outcome = command.exactly("take-back", DPU, "-f", RESOURCE_FILE, "--tenant-kubeconfig=infra", "--yes", code=3)
+    assert f"{DPU} is a DPU, not a host." in outcome.err
     assert world.infra.writes == []

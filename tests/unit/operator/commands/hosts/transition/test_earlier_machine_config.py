@@ -18,15 +18,15 @@ def outdated(world, command):
     return world
 
 
-def test_only_a_hand_over_needs_apply(outdated, command):
+def test_only_a_hand_over_needs_prepare(outdated, command):
     command.take_back()
     outdated.assert_own_network()
     assert outdated.reboots == ["worker"]
     assert "Run `dpu-operator hosts prepare` first" in command.hand_over(code=3).err
 
 
-def test_apply_reboots_the_host_once(outdated, command):
-    assert f"  reboots {HOST}\n" in command("--apply", code=0).out
+def test_prepare_reboots_the_host_once(outdated, command):
+    assert f"  reboots {HOST}\n" in command.confirmed("prepare", code=0).out
     outdated.settle()
     outdated.assert_served()
     assert outdated.reboots == ["dpu-host"]

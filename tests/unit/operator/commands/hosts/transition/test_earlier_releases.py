@@ -70,27 +70,27 @@ def test_webhook_rejects_a_dpu_that_keeps_its_own_id(masked, command):
     masked.operator_runs = False
     masked.infra_api.patch("v1/ConfigMap", "ovnkube-node-env", {"data": {DPU: f"TENANT_K8S_NODE={HOST}\n"}}, "tenant-1")
     masked.prepare()
-    assert "cannot be changed once set" in command.waits("--hand-over")
+    assert "cannot be changed once set" in command.waits("hand-over")
 
 
-def test_stuck_hand_over_needs_apply_and_then_finishes(masked, command):
+def test_stuck_hand_over_needs_prepare_and_then_finishes(masked, command):
     masked.tenant.patch_now(SRIOV_CONFIG_REF, {"spec": {"featureGates": None}})
     assert "Run `dpu-operator hosts prepare` first" in command.hand_over(code=3).err
-    command("--apply", code=0)
+    command.confirmed("prepare", code=0)
     command.hand_over()
     masked.settle()
     masked.assert_served()
     assert not daemon_rules.masks_of(masked.node())
 
 
-def test_apply_unmasks_a_served_host(served_with_mask, command):
-    assert f"  reboots {HOST}\n" in command("--apply", code=0).out
+def test_prepare_unmasks_a_served_host(served_with_mask, command):
+    assert f"  reboots {HOST}\n" in command.confirmed("prepare", code=0).out
     served_with_mask.settle()
     served_with_mask.assert_served()
     assert not daemon_rules.masks_of(served_with_mask.node())
 
 
-def test_take_back_with_the_mask_is_rejected_before_apply(served_with_mask, command):
+def test_take_back_with_the_mask_is_rejected_before_prepare(served_with_mask, command):
     assert "An earlier release masked openvswitch.service" in command.take_back(code=3).err
     assert served_with_mask.tenant.writes == []
 
@@ -100,7 +100,7 @@ def test_take_back_removes_the_mask_and_the_dpus_id(served_with_mask, command, d
     world = served_with_mask
     if degraded:
         reboot_by_label(world, None)
-    command("--apply", code=0)
+    command.confirmed("prepare", code=0)
     out = command.take_back().out
     world.assert_own_network()
     assert world.reboots == ["dpu-host", "dpu-host", "worker"]
@@ -110,7 +110,7 @@ def test_take_back_removes_the_mask_and_the_dpus_id(served_with_mask, command, d
 
 def test_degraded_host_can_be_handed_over_again(served_with_mask, command):
     reboot_by_label(served_with_mask, None)
-    command("--apply", code=0)
+    command.confirmed("prepare", code=0)
     command.hand_over()
     served_with_mask.assert_served()
 
@@ -123,7 +123,7 @@ def test_take_back_after_unmasking_by_hand(served_with_mask, command):
 
 
 def test_take_back_of_a_stuck_hand_over_keeps_the_hosts_id(masked, command):
-    command("--apply", code=0)
+    command.confirmed("prepare", code=0)
     assert "chassis-del" not in command.take_back().out
     masked.assert_own_network()
 
@@ -143,7 +143,7 @@ def labelled_by_hand(bare):
 
 def test_hand_labelled_host_can_be_handed_over(labelled_by_hand, command):
     assert "Run `dpu-operator hosts prepare` first" in command.hand_over(code=3).err
-    command("--apply", code=0)
+    command.confirmed("prepare", code=0)
     command.hand_over()
     labelled_by_hand.assert_served()
 
@@ -152,6 +152,6 @@ def test_hand_labelled_host_is_taken_back_without_reboot(labelled_by_hand, comma
     command.take_back()
     labelled_by_hand.assert_own_network()
     assert labelled_by_hand.reboots == []
-    command("--apply", code=0)
+    command.confirmed("prepare", code=0)
     command.hand_over()
     labelled_by_hand.assert_served()

@@ -9,7 +9,7 @@ from tests.unit.operator.commands.hosts.transition.world import SHOP, pod
 def test_terminating_namespace_is_waited_for(world, command):
     world.tenant.put(pod("web"))
     world.tenant.put(obj(NAMESPACE, SHOP, status={"phase": "Terminating"}))
-    assert command.waits("--hand-over").startswith("Waiting for pod shop/web to leave.")
+    assert command.waits("hand-over").startswith("Waiting for pod shop/web to leave.")
     world.api.delete("v1/Pod", "web", SHOP)
     command.hand_over()
 
@@ -17,7 +17,7 @@ def test_terminating_namespace_is_waited_for(world, command):
 def test_blocking_budget_is_named(world, command):
     world.tenant.put(pod("web"))
     world.tenant.put(obj(DISRUPTION_BUDGET, "keep-one", SHOP, spec={"selector": {"matchLabels": {"app": "web"}}}))
-    assert "budget keep-one needs 1 healthy pods" in command.waits("--hand-over")
+    assert "budget keep-one needs 1 healthy pods" in command.waits("hand-over")
 
 
 def test_eviction_respects_retry_after(world, command):
@@ -29,7 +29,7 @@ def test_eviction_respects_retry_after(world, command):
 
     world.tenant.put(pod("web"))
     world.tenant.evict = throttle
-    assert "too many requests" in command.waits("--hand-over")
+    assert "too many requests" in command.waits("hand-over")
     assert attempts == ["web"]
 
 

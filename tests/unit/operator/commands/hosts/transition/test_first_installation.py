@@ -19,7 +19,7 @@ def world(world):
 
 
 def test_each_change_is_applied_on_an_empty_host(world, command):
-    out = command("--hand-over", *world.hosts[:2], code=0).out
+    out = command.confirmed("hand-over", *world.hosts[:2], code=0).out
     assert "Warning: dpu-host-0 and 1 other host: The DPU of dpu-host-0 has a change" in out
     assert world.disrupted == {"dpu-0": [], "dpu-1": []}
     assert EMPTIED_FOR not in world.annotations()
@@ -28,9 +28,9 @@ def test_each_change_is_applied_on_an_empty_host(world, command):
 
 def test_host_keeps_its_own_network_until_the_change_is_applied(world, command):
     world.operator_runs = False
-    assert command.waits("--hand-over").startswith(f"Waiting for the operator to permit the change on {DPU}.")
+    assert command.waits("hand-over").startswith(f"Waiting for the operator to permit the change on {DPU}.")
     world.operator_runs, world.agents = True, lambda: None
-    assert command.waits("--hand-over").startswith(f"Waiting for the agent on {DPU} to apply the change.")
+    assert command.waits("hand-over").startswith(f"Waiting for the agent on {DPU} to apply the change.")
     assert world.reboots == []
 
 

@@ -8,7 +8,7 @@ from tests.unit.operator.commands.hosts.transition.world import DPU, HOST
 
 
 def first_host(command):
-    found = json.loads(command("--list", "-o", "json", code=0).out)["hosts"][0]
+    found = json.loads(command("list", "-o", "json", code=0).out)["hosts"][0]
     assert found["name"] == HOST
     return found["state"], found["message"]
 
@@ -41,7 +41,7 @@ def test_host_with_a_broken_or_missing_dpu_is_not_served(world, command):
 def test_table_has_a_line_for_each_selected_host(world, command):
     command.hand_over()
     world.tenant.writes.clear()
-    outcome = command("--list", code=0)
+    outcome = command("list", code=0)
     assert outcome.out.splitlines() == [
         "HOST        DPU    STATE     MESSAGE",
         "dpu-host-0  dpu-0  Served",
@@ -49,7 +49,7 @@ def test_table_has_a_line_for_each_selected_host(world, command):
         "dpu-host-2  dpu-2  Prepared",
     ]
     assert outcome.err == "3 hosts: 2 Prepared, 1 Served.\n"
-    assert command("--list", "-l", "kubernetes.io/hostname=dpu-host-1", code=0).err == "1 host: 1 Prepared.\n"
+    assert command("list", "-l", "kubernetes.io/hostname=dpu-host-1", code=0).err == "1 host: 1 Prepared.\n"
     assert world.tenant.writes == []
 
 
@@ -62,10 +62,10 @@ def test_served_host_shows_what_an_upgrade_needs(world, command):
 
 def test_namespace_label_without_effect_is_reported(world, command):
     note = "of shop has no effect before release 4.23"
-    assert note not in command("--apply", code=0).err
+    assert note not in command.confirmed("prepare", code=0).err
     namespace = obj(NAMESPACE, "shop")
     namespace["metadata"]["labels"] = {"dpu.openshift.io/virtual-functions": ""}
     world.tenant.put(namespace)
-    assert note in command("--apply", code=0).err
+    assert note in command.confirmed("prepare", code=0).err
     world.set_release("4.23.1")
-    assert note not in command("--apply", code=0).err
+    assert note not in command.confirmed("prepare", code=0).err

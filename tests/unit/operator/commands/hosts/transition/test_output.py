@@ -31,8 +31,8 @@ def test_dry_run_shows_checks_and_steps(world, command):
     assert world.tenant.writes == []
 
 
-def test_dry_run_of_apply_writes_nothing(bare, command):
-    assert "  creates MachineConfigPool dpu-host\n" in command("--apply", "--dry-run", code=0).out
+def test_dry_run_of_prepare_writes_nothing(bare, command):
+    assert "  creates MachineConfigPool dpu-host\n" in command("prepare", "--dry-run", code=0).out
     assert bare.tenant.writes == []
 
 
@@ -42,7 +42,7 @@ def after_start(world, command, change):
 
 def test_wait_quotes_the_dpus_ovnkube(world, command):
     world.break_dpu_pod("I0101 10:00:00.0 1 a.go:1] starting\nF0101 10:00:01.0 1 a.go:2] invalid encap IP")
-    assert command.waits("--hand-over") == (
+    assert command.waits("hand-over") == (
         "Waiting for pod tenant-1/ovnkube-node-0 on dpu-0 to be ready. "
         'Container ovnkube-controller exited with code 1: "invalid encap IP".'
     )
@@ -50,7 +50,7 @@ def test_wait_quotes_the_dpus_ovnkube(world, command):
 
 def test_wait_quotes_the_device_plugin(world, command):
     after_start(world, command, lambda: world.tenant.patch_now(SRIOV_CONFIG_REF, {"spec": {"featureGates": None}}))
-    wait = command.waits("--hand-over")
+    wait = command.waits("hand-over")
     assert wait.startswith(f"Waiting for Node {HOST} to offer openshift.io/mgmtvf.")
     assert 'sriov-device-plugin-init exited with code 1: "failed to set annotation on pod' in wait
 
@@ -60,7 +60,7 @@ def test_wait_quotes_the_machine_config_daemon(world, command):
         world.annotate(HOST, {mco_rules.STATE: "Degraded", mco_rules.REASON: "no space left"})
 
     world._daemon = fail
-    assert "Node dpu-host-0 is Degraded: no space left." in command.waits("--hand-over")
+    assert "Node dpu-host-0 is Degraded: no space left." in command.waits("hand-over")
 
 
 def test_wait_names_terminating_pods(world, command, monkeypatch):
@@ -68,26 +68,26 @@ def test_wait_names_terminating_pods(world, command, monkeypatch):
     stuck = pod("db")
     stuck["metadata"]["finalizers"] = ["example.com/backup"]
     world.tenant.put(stuck)
-    assert command.waits("--hand-over") == "Waiting for pod shop/db to terminate. Finalizers: example.com/backup."
+    assert command.waits("hand-over") == "Waiting for pod shop/db to terminate. Finalizers: example.com/backup."
 
 
 def test_host_does_not_reboot_if_its_dpu_goes_down(world, command):
     world.tenant.put(pod("web"))
     after_start(world, command, lambda: world.infra.patch_now(Ref(NODE, None, DPU), {"spec": {"unschedulable": True}}))
-    assert "The DPU dpu-0 is cordoned or not Ready." in command.waits("--hand-over")
+    assert "The DPU dpu-0 is cordoned or not Ready." in command.waits("hand-over")
     assert world.reboots == []
 
 
 def test_hand_over_waits_for_the_operators_drain(world, command):
     world.annotate(HOST, {"dpu.openshift.io/drained-for": "tenant-1/cluster dpu-0"})
-    assert command.waits("--hand-over").startswith(f"Waiting for the operator to release Node {HOST}.")
+    assert command.waits("hand-over").startswith(f"Waiting for the operator to release Node {HOST}.")
 
 
 def test_wait_for_a_missing_pod_quotes_the_operator(world, command):
     world.infra_api.delete("v1/Pod", "ovnkube-node-0", "tenant-1")
     status = {"conditions": [{"type": "OvnKubeReady", "status": "False", "message": "No image."}]}
     world.infra_api.patch("dpu.openshift.io/v1/OVNKubeConfig", "cluster", {"status": status}, "tenant-1")
-    assert command.waits("--hand-over").endswith('OvnKubeReady of OVNKubeConfig tenant-1/cluster says: "No image".')
+    assert command.waits("hand-over").endswith('OvnKubeReady of OVNKubeConfig tenant-1/cluster says: "No image".')
     assert world.tenant.writes == []
 
 
@@ -109,7 +109,7 @@ def test_unavailable_tenant_is_waited_for(world, command, error):
 )
 def test_interrupt_prints_the_state_and_both_commands(world, command, writes, state):
     command.interrupt_after(writes)
-    cause, described, resume, back = command.hand_over(code=130).err.splitlines()
+    cause, described, resume, back = command.hand_over("-f", CONFIG, code=130).err.splitlines()
     assert cause == "Interrupted."
     assert described.startswith(f"{HOST} is partly handed over: ")
     assert described.endswith(state)
@@ -148,37 +148,38 @@ def test_terminal_is_prompted_first(world, command, monkeypatch, typed, options,
     terminal = io.StringIO(typed)
     monkeypatch.setattr(terminal, "isatty", lambda: True)
     monkeypatch.setattr("sys.stdin", terminal)
-    command.hand_over(*options, code=code)
+    command("hand-over", HOST, *options, code=code)
     assert (workers.NETWORK_LABEL in world.labels()) == bool(world.tenant.writes) == (code == 0)
 
 
-@pytest.mark.parametrize("way", ["--hand-over", "--take-back"])
-def test_unknown_node_is_an_error(command, way):
-    error = command(way, "dpu-host-9", code=1).err
-    assert is_error_with_hint(error)
-    assert "such as: dpu-host-0, dpu-host-1" in error
+@pytest.mark.parametrize("verb", ["hand-over", "take-back"])
+def test_unknown_node_is_an_error(world, command, verb):
+    outcome = command.confirmed(verb, "dpu-host-9", code=1)
+    assert is_error_with_hint(outcome.err)
+    assert outcome.err.startswith("error: The tenant has no node dpu-host-9.\n")
+    assert "such as: dpu-host-0, dpu-host-1" in outcome.err
+    assert (outcome.out, world.tenant.writes) == ("", [])
 
 
 @pytest.mark.parametrize(
-    ("options", "message"),
+    ("words", "message"),
     [
-        (("--hand-over", ""), "is empty"),
-        (("--hand-over",), "either the names of hosts"),
-        (("--take-back", HOST, "--all"), "either the names of hosts"),
-        (("--hand-over", "--all", "-l", "a=b"), "not allowed with"),
-        (("--hand-over", "-l", ""), "is empty"),
-        (("--undo",), "--undo is for"),
-        (("--apply", "--all"), "--all and --selector are for"),
-        (("--hand-over", "--all", "--max-unavailable", "0"), "is not a valid number"),
-        (("--list", "--max-unavailable", "2"), "--max-unavailable is for"),
-        (("--hand-over", HOST, "--take-back", HOST), "not allowed with"),
-        (("--hand-over", HOST, "--apply"), "not allowed with"),
-        (("--hand-over", HOST, "--ip-forwarding"), "use it with --apply"),
-        (("--hand-over", HOST, "--timeout", "soon"), "is not a valid duration"),
-        (("--hand-over", HOST, "--timeout=-5"), "is not a valid duration"),
-        (("--apply", "--timeout", "1h30m"), "--timeout is for"),
-        (("--take-back", HOST, "-f", "-"), "add --yes"),
+        (("hand-over", ""), "is empty"),
+        (("hand-over",), "either the names of hosts"),
+        (("hand-over", HOST, "--all"), "either the names of hosts"),
+        (("take-back", HOST, "--all"), "either the names of hosts"),
+        (("hand-over", "--all", "-l", "a=b"), "not allowed with"),
+        (("hand-over", "-l", ""), "is empty"),
+        (("hand-over", "--all", "--max-unavailable", "0"), "is not a valid number"),
+        (("hand-over", HOST, "--timeout", "soon"), "is not a valid duration"),
+        (("hand-over", HOST, "--timeout=-5"), "is not a valid duration"),
+        (("take-back", HOST, "-f", "-"), "add --yes"),
+        (("take-back", HOST, "--verify"), "unrecognized arguments: --verify"),
+        (("prepare", "--primary-networks=many"), "--primary-networks: 'many' is not a valid number"),
+        (("list", "--primary-networks=1"), "unrecognized arguments: --primary-networks"),
+        (("list", "--timeout=1m"), "unrecognized arguments: --timeout"),
+        (("list", "-f", CONFIG, "--tenant=tenant-1"), "use one of them"),
     ],
 )
-def test_invalid_command_line(command, options, message):
-    assert message in command(*options, code=2).err
+def test_invalid_command_line(command, words, message):
+    assert message in command(*words, code=2).err

@@ -74,7 +74,7 @@ def test_hand_over_waits_for_the_build(world, command, state):
     layer(world, "dpu-host", state.replace("outdated", "Succeeded"))
     if state == "outdated":
         update(world, "dpu-host")
-    assert "OS image of MachineConfigPool dpu-host to be built" in command.waits("--hand-over")
+    assert "OS image of MachineConfigPool dpu-host to be built" in command.waits("hand-over")
     assert world.tenant.writes == []
 
 
@@ -113,7 +113,7 @@ def test_image_that_a_paused_pool_holds_back_is_not_installed(world, command):
 def test_update_that_is_held_back_during_the_drain_is_not_installed(world, command):
     world.set_pool("worker", paused=True)
     command.meanwhile = lambda: world.cordoned() and update(world, "worker")
-    assert "holds back an update" in command.waits("--hand-over")
+    assert "holds back an update" in command.waits("hand-over")
     assert world.reboots == []
 
 
@@ -130,21 +130,21 @@ def test_stalled_update_of_the_present_pool_is_not_waited_for(world, command):
     command.hand_over()
 
 
-@pytest.mark.parametrize(("way", "pool"), [("--hand-over", "dpu-host"), ("--take-back", "worker")])
+@pytest.mark.parametrize(("way", "pool"), [("hand-over", "dpu-host"), ("take-back", "worker")])
 def test_update_that_begins_during_the_drain_goes_first(world, command, way, pool):
-    command("--hand-over", *(HOSTS[1:] if pool == "dpu-host" else [HOST]), code=0)
+    command.confirmed("hand-over", *(HOSTS[1:] if pool == "dpu-host" else [HOST]), code=0)
     stop_in_the_drain(world, command, way)
     update(world, pool)
     counts = record_unavailable(world, command, pool)
-    command(way, HOST, code=0)
+    command.confirmed(way, HOST, code=0)
     assert max(counts) == 1
 
 
 def test_room_is_counted_again_after_the_drain(world, command):
-    command("--hand-over", HOSTS[1], code=0)
-    stop_in_the_drain(world, command, "--hand-over")
+    command.confirmed("hand-over", HOSTS[1], code=0)
+    stop_in_the_drain(world, command, "hand-over")
     world.spec(HOSTS[1], unschedulable=True)
-    assert command.waits("--hand-over").endswith("and dpu-host-1 is cordoned.")
+    assert command.waits("hand-over").endswith("and dpu-host-1 is cordoned.")
     world.spec(HOSTS[1], unschedulable=None)
     command.hand_over()
 
@@ -152,31 +152,31 @@ def test_room_is_counted_again_after_the_drain(world, command):
 def test_hosts_that_were_cordoned_beforehand_do_not_block_each_other(world, command):
     for host in HOSTS:
         world.spec(host, unschedulable=True)
-    command("--hand-over", "--all", code=0)
+    command.confirmed("hand-over", "--all", code=0)
 
 
 def test_take_back_keeps_the_network_until_the_image_is_built(world, command):
     command.hand_over()
     layer(world, "worker")
     command.meanwhile = lambda: world.cordoned() and update(world, "worker")
-    assert "to be built" in command.waits("--take-back")
+    assert "to be built" in command.waits("take-back")
     world.assert_served(cordoned=True)
 
 
 def test_host_that_failed_its_verification_is_not_waited_for(world, command):
     command.hand_over()
     command.traffic = lambda host: DEAD_NODE_PORT
-    command("--hand-over", HOSTS[1], "--verify", code=3)
-    assert "dpu-host-1 is cordoned after a failed verification" in command("--hand-over", HOSTS[2], code=3).err
+    command.confirmed("hand-over", HOSTS[1], "--verify", code=3)
+    assert "dpu-host-1 is cordoned after a failed verification" in command.confirmed("hand-over", HOSTS[2], code=3).err
     update(world, "dpu-host")
     command.take_back()
 
 
 def test_node_that_died_in_its_update_only_takes_room(world, command):
-    command("--hand-over", *HOSTS[:2], code=0)
+    command.confirmed("hand-over", *HOSTS[:2], code=0)
     world.set_ready(HOSTS[1], "Unknown")
     world.annotate(HOSTS[1], {mco_rules.STATE: "Working"})
-    assert "raise maxUnavailable" in command.waits("--take-back")
+    assert "raise maxUnavailable" in command.waits("take-back")
     world.set_pool("dpu-host", maxUnavailable=2)
     command.take_back()
 
@@ -187,4 +187,4 @@ def test_host_without_a_network_is_finished_with_an_outdated_machine_config(worl
     world.settle()
     world.api.patch(mco.CONFIG, "99-dpu-host-no-open-vswitch", {"spec": {"config": {"storage": None}}})
     command.hand_over()
-    assert "hosts prepare` first" in command("--hand-over", HOSTS[1], code=3).err
+    assert "hosts prepare` first" in command.confirmed("hand-over", HOSTS[1], code=3).err

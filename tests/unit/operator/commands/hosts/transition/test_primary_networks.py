@@ -35,13 +35,13 @@ def resource(world):
 
 
 def test_hosts_get_no_further_functions_by_default(tenant, command):
-    command("--apply", code=0)
+    command.confirmed("prepare", code=0)
     assert (count(tenant), ranges(tenant), resource(tenant)) == (None, ["0-0", "1-7"], None)
 
 
 def test_number_is_kept_by_later_runs(tenant, command):
-    command("--apply", "--primary-networks=2", code=0)
-    assert "up to date" in command("--apply", code=0).out
+    command.confirmed("prepare", "--primary-networks=2", code=0)
+    assert "up to date" in command.confirmed("prepare", code=0).out
     assert (count(tenant), ranges(tenant), resource(tenant)) == ("3", ["0-2", "3-7"], "openshift.io/podvf")
     assert tenant.tenant.objects[DEFAULT_NETWORK_REF]["spec"] == {"config": "{}"}
 
@@ -55,11 +55,11 @@ def test_webhook_accepts_each_change_of_the_number(tenant):
 
 @pytest.mark.parametrize("writes", range(1, 5))
 def test_interrupted_change_resumes(tenant, command, writes):
-    command("--apply", code=0)
+    command.confirmed("prepare", code=0)
     limit = len(tenant.tenant.writes) + writes
     error = ApiError(403, "Forbidden", "no")
     tenant.tenant.refuse = lambda verb, _: error if verb != "list" and len(tenant.tenant.writes) >= limit else None
-    command("--apply", "--primary-networks=2")
+    command.confirmed("prepare", "--primary-networks=2")
     tenant.tenant.refuse = lambda _verb, _ref: None
     assert tenant.apply(tenant.plan()) == {}
     assert (count(tenant), ranges(tenant)) == ("3", ["0-2", "3-7"])
@@ -68,18 +68,18 @@ def test_interrupted_change_resumes(tenant, command, writes):
 @pytest.mark.parametrize(("value", "expected"), [("4", "0-3"), ("0", "0-0"), ("four", "0-0"), ("-2", "0-0")])
 def test_count_set_by_the_administrator_is_followed(tenant, command, value, expected):
     tenant.tenant.put(obj(OFFLOAD_REF.kind, OFFLOAD_REF.name, OFFLOAD_REF.namespace, data={COUNT: value}))
-    command("--apply", code=0)
+    command.confirmed("prepare", code=0)
     assert ranges(tenant)[0] == expected
 
 
 def test_number_changes_only_while_no_host_is_handed_over(tenant, command):
     tenant.prepare()
     command.hand_over()
-    assert "take-back --all` first" in command("--apply", "--primary-networks=1", code=3).err
+    assert "take-back --all` first" in command.confirmed("prepare", "--primary-networks=1", code=3).err
     assert count(tenant) is None
-    command("--apply", "--primary-networks=0", code=0)
+    command.confirmed("prepare", "--primary-networks=0", code=0)
     command.take_back()
-    command("--apply", "--primary-networks=1", code=0)
+    command.confirmed("prepare", "--primary-networks=1", code=0)
 
 
 @pytest.mark.parametrize(
@@ -93,20 +93,20 @@ def test_number_changes_only_while_no_host_is_handed_over(tenant, command):
 def test_unsuitable_tenant_is_left_unchanged(tenant, command, change, cause):
     change(tenant)
     tenant.tenant.writes.clear()
-    assert cause in command("--apply", "--primary-networks=1", code=3).err
+    assert cause in command.confirmed("prepare", "--primary-networks=1", code=3).err
     assert tenant.tenant.writes == []
 
 
 def test_card_must_have_two_functions_left_for_a_pod(tenant, command):
     tenant.cards(HOST, port(functions=4, mac=mac_of(0)))
-    assert "Raise NUM_OF_VFS" in command("--primary-networks=2", code=3).err
-    command("--primary-networks=1", code=0)
+    assert "Raise NUM_OF_VFS" in command("prepare", "--print=yaml", "--primary-networks=2", code=3).err
+    command("prepare", "--print=yaml", "--primary-networks=1", code=0)
 
 
 @pytest.mark.parametrize(("networks", "code"), [(0, 3), (1, 0)])
 def test_hand_over_needs_a_function_for_each_network(tenant, command, networks, code):
     tenant.tenant.put(network_attachment())
-    command("--apply", f"--primary-networks={networks}", code=0)
+    command.confirmed("prepare", f"--primary-networks={networks}", code=0)
     tenant.settle()
     outcome = command.hand_over(code=code)
     assert ("room for 0" in outcome.err + outcome.out) is (networks == 0)
@@ -116,17 +116,12 @@ def test_hand_over_waits_for_all_management_functions(tenant, command):
     selector = {"kubernetes.io/hostname": HOST}
     tenant.label(HOST, **selector)
     tenant.tenant.put(policy("own", selector, {"pfNames": ["ens1f0np0#0-0"]}, resource="mgmtvf"))
-    command("--apply", "--primary-networks=1", code=0)
+    command.confirmed("prepare", "--primary-networks=1", code=0)
     tenant.settle()
-    assert "to offer openshift.io/mgmtvf 2 times" in command("--hand-over", HOST, code=130).out
+    assert "to offer openshift.io/mgmtvf 2 times" in command.confirmed("hand-over", HOST, code=130).out
 
 
 def test_removal_leaves_the_attachment_without_our_annotation(tenant, command):
-    command("--apply", "--primary-networks=1", code=0)
-    command("--remove", code=0)
+    command.confirmed("prepare", "--primary-networks=1", code=0)
+    command.confirmed("remove", code=0)
     assert resource(tenant) is None
-
-
-@pytest.mark.parametrize("options", [["--list", "--primary-networks=1"], ["--primary-networks=many"]])
-def test_misplaced_or_invalid_option_is_rejected(command, options):
-    assert "--primary-networks" in command(*options, code=2).err

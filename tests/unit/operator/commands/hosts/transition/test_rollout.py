@@ -20,7 +20,7 @@ from tools.lab.cluster.client import name_of
 from tools.lab.hosts import workers
 
 OVER, BACK, MOVING, RETURNING = "HandedOver", "TakenBack", "HandingOver", "TakingBack"
-ALL = ("--hand-over", "--all", "--max-unavailable=2")
+ALL = ("hand-over", "--all", "--max-unavailable=2")
 
 
 @pytest.fixture
@@ -58,9 +58,9 @@ def when(command, condition, change):
 
 
 def test_one_host_goes_first_and_then_several(world, command):
-    for way, moving, done in (("--hand-over", MOVING, OVER), ("--take-back", RETURNING, BACK)):
+    for way, moving, done in (("hand-over", MOVING, OVER), ("take-back", RETURNING, BACK)):
         history = record_states(world, command)
-        outcome = command(way, "--all", "--max-unavailable=2", code=0)
+        outcome = command.confirmed(way, "--all", "--max-unavailable=2", code=0)
         assert most_at_once([states for states in history if states[0] == moving]) == 1
         assert most_at_once(history) == 2
         assert world.states() == [done] * 4
@@ -71,18 +71,18 @@ def test_one_host_goes_first_and_then_several(world, command):
 
 def test_default_is_one_at_a_time(world, command):
     history = record_states(world, command)
-    command("--hand-over", *world.hosts[:3], code=0)
+    command.confirmed("hand-over", *world.hosts[:3], code=0)
     assert (most_at_once(history), world.states()) == (1, [OVER, OVER, OVER, None])
 
 
 @pytest.mark.parametrize("limit", [1, 2])
 def test_pool_limits_hosts_that_are_still_being_drained(world, command, limit):
-    for way, pool in (("--hand-over", "dpu-host"), ("--take-back", "worker")):
+    for way, pool in (("hand-over", "dpu-host"), ("take-back", "worker")):
         world.set_pool(pool, maxUnavailable=limit)
         for host in world.hosts:
             world.tenant.put(pod(f"web-{host}", node=host))
         history = record_states(world, command)
-        out = command(way, "--all", "--max-unavailable=4", code=0).out
+        out = command.confirmed(way, "--all", "--max-unavailable=4", code=0).out
         assert most_at_once(history) == limit
         assert f"Waiting for room in MachineConfigPool {pool}." in out
 
@@ -90,22 +90,22 @@ def test_pool_limits_hosts_that_are_still_being_drained(world, command, limit):
 def test_disruption_budget_holds_only_its_host(world, command):
     world.tenant.put(pod("db", node=world.hosts[1]))
     world.tenant.put(obj(DISRUPTION_BUDGET, "db", SHOP, spec={"selector": {"matchLabels": {"app": "db"}}}))
-    assert "dpu-host-1: Waiting for permission to evict pod shop/db." in command(*ALL, code=130).out
+    assert "dpu-host-1: Waiting for permission to evict pod shop/db." in command.confirmed(*ALL, code=130).out
     assert (world.states(), world.workloads()) == ([OVER, MOVING, OVER, OVER], {"db"})
 
 
 def test_names_keep_their_order_and_count_once(world, command):
-    out = command("--hand-over", "dpu-host-2", "dpu-host-0", "--hand-over", "dpu-host-2", code=0).out
+    out = command.confirmed("hand-over", "dpu-host-2", "dpu-host-0", "dpu-host-2", code=0).out
     assert re.findall(r"Cordon and taint (\S+)\.", out) == ["dpu-host-2", "dpu-host-0"]
 
 
 def test_selector_chooses_only_hosts(world, command):
     for node in ("dpu-host-1", "worker-0"):
         world.label(node, rack="r7")
-    command("--hand-over", "-l", "rack=r7", code=0)
+    command.confirmed("hand-over", "-l", "rack=r7", code=0)
     assert world.states() == [None, OVER, None, None]
-    assert command("--take-back", "-l", "rack=r7", code=0).last_line == "1 of 1 hosts done."
-    assert "No host matches the selector rack=r8." in command("--hand-over", "-l", "rack=r8", code=1).err
+    assert command.confirmed("take-back", "-l", "rack=r7", code=0).last_line == "1 of 1 hosts done."
+    assert "No host matches the selector rack=r8." in command.confirmed("hand-over", "-l", "rack=r8", code=1).err
 
 
 def test_all_warns_of_a_dpu_without_a_host(world, command):
@@ -118,14 +118,14 @@ def test_list_of_hosts_for_the_admission_policy_stays_complete(bare, command):
     bare.set_release("4.23.1")
     bare.prepare()
     bare.set_pool("dpu-host", maxUnavailable=2)
-    command("--hand-over", "--all", "--max-unavailable=4", code=0)
+    command.confirmed("hand-over", "--all", "--max-unavailable=4", code=0)
     assert list(bare.tenant.objects[HOSTS_REF]["data"]) == bare.hosts
 
 
 def test_all_hosts_are_checked_before_the_first_change(world, command):
     for host in world.hosts[2:]:
         world.cards(host, workers.card_state(world.node(host), linkSpeed="-1 Mb/s")["status"]["interfaces"][0])
-    lines = command(*ALL, code=3).err.splitlines()
+    lines = command.confirmed(*ALL, code=3).err.splitlines()
     assert lines[-1] == "No host was changed. --dry-run shows all checks."
     assert [line.partition(" has ")[0] for line in lines[:-1]] == [
         "dpu-host-2 and 1 other host: Port ens1f0np0 of dpu-host-2"
@@ -136,7 +136,7 @@ def test_all_hosts_are_checked_before_the_first_change(world, command):
 def test_failed_check_stops_the_rest_and_lets_others_finish(world, command):
     unmanaged = pod("alone", owner=None, node=world.hosts[2])
     when(command, lambda: world.states()[0], lambda: world.tenant.put(unmanaged))
-    outcome = command(*ALL, code=3)
+    outcome = command.confirmed(*ALL, code=3)
     assert world.states() == [OVER, OVER, None, None]
     assert "no further host starts" in outcome.out.partition("provides the network of dpu-host-1")[0]
     assert outcome.err.startswith("dpu-host-2: No controller would recreate pod shop/alone.")
@@ -147,13 +147,13 @@ def test_failed_check_stops_the_rest_and_lets_others_finish(world, command):
 def test_rejected_write_stops_the_rest(world, command):
     denied = ApiError(403, "Forbidden", "denied by policy")
     world.tenant.refuse = lambda verb, ref: denied if (verb, ref.name) == ("patch", "dpu-host-2") else None
-    assert "denied by policy" in command(*ALL, code=1).err
+    assert "denied by policy" in command.confirmed(*ALL, code=1).err
     assert world.states() == [OVER, OVER, None, None]
 
 
 def test_deleted_node_stops_the_rest(world, command):
     when(command, lambda: world.states()[2], lambda: world.remove_nodes("dpu-host-2"))
-    assert "dpu-host-2: error: The tenant has no node dpu-host-2." in command(*ALL, code=1).err
+    assert "dpu-host-2: error: The tenant has no node dpu-host-2." in command.confirmed(*ALL, code=1).err
     world.hosts.remove("dpu-host-2")
     assert world.states() == [OVER, OVER, None]
 
@@ -167,13 +167,13 @@ def clock(command, monkeypatch):
 
 
 def test_timeout_is_for_each_host(world, command, clock):
-    command("--hand-over", "--all", "--timeout=15m", code=0)
+    command.confirmed("hand-over", "--all", "--timeout=15m", code=0)
     assert command.observations > 15
 
 
 def test_first_host_that_times_out_is_the_only_one_changed(world, command, clock):
     world.break_dpu_pod("invalid encap IP")
-    error = command(*ALL, "--timeout=15m", code=4).err
+    error = command.confirmed(*ALL, "--timeout=15m", code=4).err
     assert error.startswith("dpu-host-0: Timed out after 900 s. Waiting for pod tenant-1/ovnkube-node-0")
     assert re.search("hosts take-back .* dpu-host-0\n$", error)
     assert world.states() == [MOVING, None, None, None]
@@ -184,50 +184,50 @@ def test_degraded_host_holds_up_further_hosts(world, command):
     world._daemon = lambda node, configs: (
         world.annotate("dpu-host-1", degraded) if name_of(node) == "dpu-host-1" else update(node, configs)
     )
-    command(*ALL, code=130)
+    command.confirmed(*ALL, code=130)
     assert world.states() == [OVER, MOVING, OVER, None]
 
 
 def test_host_that_is_not_served_holds_up_the_others(world, command):
-    command("--hand-over", "dpu-host-2", code=0)
+    command.confirmed("hand-over", "dpu-host-2", code=0)
     world.break_dpu_pod("invalid encap IP", 2)
-    assert "invalid encap IP" in command(*ALL, code=130).last_line
+    assert "invalid encap IP" in command.confirmed(*ALL, code=130).last_line
     assert world.states() == [None, None, OVER, None]
 
 
 @pytest.mark.parametrize("writes", range(1, 20, 3))
 def test_printed_command_resumes_after_an_interruption(world, command, writes):
     command.interrupt_after(writes)
-    error = command(*ALL, code=130).err
+    error = command.confirmed(*ALL, code=130).err
     assert error.count("is partly handed over") == world.states().count(MOVING)
     history = record_states(world, command)
     command.exactly(*shlex.split(re.search("To continue: dpu-operator hosts (.*)", error)[1]), code=0)
     assert most_at_once(history) <= 2
     assert world.states() == [OVER] * 4
     world.tenant.writes.clear()
-    assert command(*ALL, code=0).last_line == "4 of 4 hosts done."
+    assert command.confirmed(*ALL, code=0).last_line == "4 of 4 hosts done."
     assert world.tenant.writes == []
 
 
 def test_printed_command_takes_back_the_unfinished_hosts(world, command):
     when(command, lambda: world.states().count(MOVING) == 2, command.press_ctrl_c)
-    error = command(*ALL, code=130).err
+    error = command.confirmed(*ALL, code=130).err
     command.exactly(*shlex.split(re.search("To go back: +dpu-operator hosts (.*)", error)[1]), code=0)
     assert world.states() == [OVER, BACK, BACK, None]
 
 
 def test_resumed_host_finishes_although_another_fails_its_checks(world, command):
     command.interrupt_after(2)
-    command(*ALL, code=130)
+    command.confirmed(*ALL, code=130)
     world.tenant.put(pod("alone", owner=None, node=world.hosts[3]))
-    assert "dpu-host-3: No controller would recreate" in command(*ALL, code=3).err
+    assert "dpu-host-3: No controller would recreate" in command.confirmed(*ALL, code=3).err
     assert world.states() == [OVER, None, None, None]
 
 
 def test_json_has_the_result_of_each_host(world, command):
     unmanaged = pod("alone", owner=None, node=world.hosts[1])
     when(command, lambda: world.states()[0], lambda: world.tenant.put(unmanaged))
-    outcome = command(*ALL, "-o", "json", code=3)
+    outcome = command.confirmed(*ALL, "-o", "json", code=3)
     report = json.loads(outcome.out)
     assert report["direction"] == "hand-over"
     assert [each["result"] for each in report["hosts"]] == ["Done", "Failed", "NotStarted", "NotStarted"]
@@ -262,7 +262,7 @@ def test_terminal_shows_a_table_that_fits_and_leaves_the_results(world, command,
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     for name, value in {"TERM": "xterm", "COLUMNS": columns, "LINES": rows}.items():
         monkeypatch.setenv(name, str(value))
-    shown = screens(command("--hand-over", "--all", "--max-unavailable=3", code=0).out)
+    shown = screens(command.confirmed("hand-over", "--all", "--max-unavailable=3", code=0).out)
     header = "HOST        STATUS"
     tables = [lines[lines.index(header) :] for lines in shown if header in lines]
     assert all(len(table) < rows and max(map(len, table)) < columns for table in tables)
@@ -283,7 +283,7 @@ def test_requests_grow_linearly(world, command, size):
             return await original(kind, namespace, **options)
 
         server.list = counting
-    command("--hand-over", "--all", "--max-unavailable=4", code=0)
+    command.confirmed("hand-over", "--all", "--max-unavailable=4", code=0)
     assert reads["large"] == 10, "five collections, once for the checks and once for the run"
     assert reads["all"] <= 520 + 155 * size, reads
     assert len(world.tenant.writes) <= 8 * size

@@ -96,17 +96,40 @@ def test_host_without_a_ready_dpu_holds_up_no_other(world):
     assert ("dpu-0 is not ready" in waits[HOST], waits["not-yet"]) == (True, "The tenant has no node not-yet.")
 
 
-def test_stop_finishes_hosts_under_way_and_starts_none(world):
-    failed, under_way, _ = world.hosts
+STOP = Stop(HOST, OVER, 1, "No traffic.")
+
+
+@pytest.fixture
+def stopped(world):
+    """The first host has failed its verification, the second is under way, and the third has not started."""
     mark(world, "HandingOver", by=OWNER, **{FAILED_CHECKS: "worker"})
-    mark(world, "HandingOver", by=OWNER, host=under_way)
-    stop = Stop(failed, OVER, 1, "No traffic.")
-    found = planned(world, {"names": world.hosts}, {OVER: stop})
-    report = found.report()
-    assert (moves(found), report.condition.reason) == ({under_way: OVER}, "HostMoveFailed")
-    assert Stop.from_status({"status": {"hosts": report.status}}) == [stop]
-    assert agenda.unknown({}, [stop], "it is away").status["failures"] == report.status["failures"]
-    assert moves(planned(world, {"names": world.hosts} | LISTED, {OVER: stop}))[failed] is BACK
+    mark(world, "HandingOver", by=OWNER, host=world.hosts[1])
+    return world
+
+
+def test_agenda_after_a_failure_has_only_the_other_hosts_under_way(stopped):
+    selected = {"names": stopped.hosts}
+    assert moves(planned(stopped, selected)) == dict.fromkeys(stopped.hosts, OVER)
+    assert moves(planned(stopped, selected, {OVER: STOP})) == {stopped.hosts[1]: OVER}
+
+
+def test_failure_is_the_reason_of_the_condition(stopped):
+    assert planned(stopped, {"names": stopped.hosts}, {OVER: STOP}).report().condition.reason == "HostMoveFailed"
+
+
+def test_failure_can_be_read_back_from_the_status(stopped):
+    status = planned(stopped, {"names": stopped.hosts}, {OVER: STOP}).report().status
+    assert Stop.from_status({"status": {"hosts": status}}) == [STOP]
+
+
+def test_failure_stays_in_the_status_while_the_tenant_is_unknown(stopped):
+    status = planned(stopped, {"names": stopped.hosts}, {OVER: STOP}).report().status
+    assert agenda.unknown({}, [STOP], "it is unreachable").status["failures"] == status["failures"]
+
+
+def test_agenda_has_the_take_back_of_the_failed_host(stopped):
+    """The agenda only selects hosts. Whether one gets a slot is decided by the session."""
+    assert moves(planned(stopped, {"names": stopped.hosts} | LISTED, {OVER: STOP}))[HOST] is BACK
 
 
 def test_command_takes_a_host_from_the_operator(world, command):
@@ -152,7 +175,7 @@ def connected(world, command, monkeypatch):
     async def nothing_missing(*_, **__):
         return []
 
-    command("--list", code=0)  # gives both servers their addresses
+    command("list", code=0)  # gives both servers their addresses
     command.max_idle = 1000
     monkeypatch.setattr(session.permissions, "missing", nothing_missing)
     return world

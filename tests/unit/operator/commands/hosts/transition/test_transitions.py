@@ -8,6 +8,7 @@ from dpu_operator.kube.errors import Unreachable
 from dpu_operator.model.kinds import DISRUPTION_BUDGET
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
+from tests.unit.operator.test_cli import CONFIG
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import workers
 
@@ -77,7 +78,7 @@ def test_take_back_needs_no_infra_cluster(world, command):
     command.hand_over()
     world.operator_runs = False
     world.infra.cut(Unreachable("connection refused"))
-    command.take_back()
+    command.take_back("-f", CONFIG)
     world.assert_own_network()
 
 
@@ -131,13 +132,13 @@ def test_reversal_during_the_reboot(world, command):
     world.assert_own_network()
 
 
-@pytest.mark.parametrize("way", ["--hand-over", "--take-back"])
+@pytest.mark.parametrize("way", ["hand-over", "take-back"])
 def test_finished_command_changes_nothing(world, command, way):
     command.hand_over()
-    command(way, HOST, code=0)
+    command.confirmed(way, HOST, code=0)
     world.spec(HOST, unschedulable=True)
     world.tenant.writes.clear()
-    assert "It is still cordoned" in command(way, HOST, code=0).out
+    assert "It is still cordoned" in command.confirmed(way, HOST, code=0).out
     assert world.tenant.writes == []
 
 
@@ -186,7 +187,7 @@ def test_newer_command_continues_if_the_older_one_finishes_first(world, command)
 
 def test_max_unavailable_is_left_alone(world, command):
     world.set_pool("dpu-host", maxUnavailable=10)
-    assert "up to date" in command("--apply", code=0).out
+    assert "up to date" in command.confirmed("prepare", code=0).out
     command.hand_over()
     assert world.api.get(f"{mco_rules.PREFIX}/v1/MachineConfigPool", "dpu-host")["spec"]["maxUnavailable"] == 10
 
@@ -200,7 +201,7 @@ def test_daemon_set_pods_are_evicted_last(world, command):
     ):
         world.tenant.put(each)
     world.tenant.put(obj(DISRUPTION_BUDGET, "vm", SHOP, spec={"selector": {"matchLabels": {"app": "virt-launcher"}}}))
-    assert "permission to evict pod shop/virt-launcher" in command.waits("--hand-over")
+    assert "permission to evict pod shop/virt-launcher" in command.waits("hand-over")
     assert set(world.evicted()) == {"virt-launcher"}
     world.api.delete("policy/v1/PodDisruptionBudget", "vm", SHOP)
     command.hand_over()

@@ -23,36 +23,18 @@ def add_resource(world, namespace, **status):
 
 
 def test_verbs_take_a_host_there_and_back(bare, command):
-    command.verb("prepare", "--yes", code=0)
+    command("prepare", "--yes", code=0)
     bare.settle()
-    assert command.verb("hand-over", HOST, "--yes", code=0).last_line == f"dpu-0 provides the network of {HOST}."
-    assert command.verb("take-back", HOST, "--yes", code=0).last_line == f"{HOST} has its own network."
-    assert "deletes MachineConfigPool dpu-host" in command.verb("remove", "--yes", code=0).out
+    assert command("hand-over", HOST, "--yes", code=0).last_line == f"dpu-0 provides the network of {HOST}."
+    assert command("take-back", HOST, "--yes", code=0).last_line == f"{HOST} has its own network."
+    assert "deletes MachineConfigPool dpu-host" in command("remove", "--yes", code=0).out
 
 
 @pytest.mark.parametrize("words", [("prepare", "--ip-forwarding"), ("hand-over", HOST), ("remove",)])
 def test_without_a_terminal_nothing_changes(world, command, words):
     before = len(world.tenant.writes)
-    assert "Add --yes" in command.verb(*words, code=1).err
+    assert "Add --yes" in command(*words, code=1).err
     assert len(world.tenant.writes) == before
-
-
-def test_printed_objects_equal_those_of_the_released_flags(command):
-    assert command.verb("prepare", "--print=yaml", code=0).out == command(code=0).out
-
-
-@pytest.mark.parametrize(
-    "words",
-    [
-        ("list", "--timeout=1m"),
-        ("take-back", HOST, "--verify"),
-        ("hand-over",),
-        ("hand-over", HOST, "--all"),
-        ("list", "-f", CONFIG, "--tenant=tenant-1"),
-    ],
-)
-def test_option_that_does_not_apply_is_a_usage_error(command, words):
-    command.verb(*words, code=2)
 
 
 def test_current_context_is_never_taken_for_the_tenant(command):
@@ -73,8 +55,8 @@ def test_contexts_select_both_clusters(command, tmp_path, monkeypatch):
 
 def test_missing_resource_needs_its_file(world, command):
     world.infra.remove(RESOURCE)
-    assert "with -f" in command.verb("take-back", HOST, "--yes", code=1).err
-    command.verb("take-back", HOST, "--yes", "-f", CONFIG, code=0)
+    assert "with -f" in command("take-back", HOST, "--yes", code=1).err
+    command("take-back", HOST, "--yes", "-f", CONFIG, code=0)
 
 
 def test_unreachable_infra_suggests_the_file(world, command):
@@ -82,24 +64,24 @@ def test_unreachable_infra_suggests_the_file(world, command):
         raise Unreachable("gone")
 
     world.infra.read_gate = fail
-    assert "If the infra cluster is gone" in command.verb("take-back", HOST, code=1).err
+    assert "If the infra cluster is gone" in command("take-back", HOST, code=1).err
 
 
 def test_two_possible_resources_need_a_choice(world, command):
     add_resource(world, "tenant-2")
-    assert "Select one with --tenant" in command.verb("list", code=1).err
-    command.verb("list", "--tenant=tenant-1", code=0)
+    assert "Select one with --tenant" in command("list", code=1).err
+    command("list", "--tenant=tenant-1", code=0)
 
 
 def test_resource_of_another_tenant_is_not_used(world, command):
     add_resource(world, "tenant-2", tenantID="another")
-    command.verb("list", code=0)
-    assert "is not the tenant of tenant-2/cluster" in command.verb("list", "--tenant=tenant-2", code=1).err
+    command("list", code=0)
+    assert "is not the tenant of tenant-2/cluster" in command("list", "--tenant=tenant-2", code=1).err
 
 
 @pytest.mark.parametrize("size", [11])
 def test_hosts_are_sorted_naturally(world, command):
-    listed = json.loads(command.verb("list", "-o", "json", code=0).out)["hosts"]
+    listed = json.loads(command("list", "-o", "json", code=0).out)["hosts"]
     assert [each["name"] for each in listed] == world.hosts
 
 
@@ -111,5 +93,5 @@ def test_watch_prints_only_hosts_that_change(world, command, monkeypatch):
             world.annotate(HOST, {"dpu.openshift.io/host-state": "HandingOver"})
 
     command.meanwhile = start_hand_over
-    rows = [line.split()[:3] for line in command.verb("list", "--watch", code=130).out.splitlines()]
+    rows = [line.split()[:3] for line in command("list", "--watch", code=130).out.splitlines()]
     assert rows[len(world.hosts) + 1 :] == [[HOST, "dpu-0", "InProgress"]]

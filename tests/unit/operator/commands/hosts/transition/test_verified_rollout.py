@@ -10,40 +10,40 @@ from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_shared.errors import UserError
 from tests.unit.operator.commands.hosts.transition.world import HOST
 
-ALL = ("--hand-over", "--all")
+ALL = ("hand-over", "--all")
 DEAD_NODE_PORT = [CheckLine(Check.NODE_PORT, CheckResult.FAILED, "Timed out.")]
 
 
 @pytest.mark.parametrize(
     ("options", "count"),
-    [(ALL, 3), ((*ALL, "--no-verify"), 0), (("--hand-over", HOST), 0), (("--hand-over", HOST, "--verify"), 1)],
+    [(ALL, 3), ((*ALL, "--no-verify"), 0), (("hand-over", HOST), 0), (("hand-over", HOST, "--verify"), 1)],
 )
 def test_several_hosts_are_verified_by_default(world, command, options, count):
-    command(*options, code=0)
+    command.confirmed(*options, code=0)
     assert command.verified == list(world.hosts[:count])
 
 
 def test_verified_hosts_are_skipped_and_a_take_back_verifies_none(world, command):
-    command(*ALL, code=0)
-    command(*ALL, code=0)
-    command("--take-back", "--all", code=0)
+    command.confirmed(*ALL, code=0)
+    command.confirmed(*ALL, code=0)
+    command.confirmed("take-back", "--all", code=0)
     assert command.verified == list(world.hosts)
 
 
 def test_failed_host_stops_the_others_until_it_passes(world, command):
     command.traffic = lambda host: DEAD_NODE_PORT
     for _ in range(2):
-        outcome = command(*ALL, "--max-unavailable=3", code=3)
+        outcome = command.confirmed(*ALL, "--max-unavailable=3", code=3)
         assert f"{HOST}: Check NodePort: Timed out." in outcome.err
         assert world.states() == ["HandingOver", None, None]
     command.traffic = lambda host: []
-    command(*ALL, code=0)
+    command.confirmed(*ALL, code=0)
     assert command.verified == [HOST, HOST, *world.hosts]
 
 
 def test_warning_is_shown_and_stops_nothing(world, command):
     command.traffic = lambda host: [CheckLine(Check.OFFLOAD, CheckResult.WARNING, "No flow is offloaded.")]
-    assert f"{HOST}: Check offload: No flow is offloaded." in command(*ALL, code=0).out
+    assert f"{HOST}: Check offload: No flow is offloaded." in command.confirmed(*ALL, code=0).out
 
 
 def test_interrupted_verification_cleans_up_and_is_repeated(world, command):
@@ -57,10 +57,10 @@ def test_interrupted_verification_cleans_up_and_is_repeated(world, command):
             cleaned_up.append(host)
 
     command.traffic = hang
-    command(*ALL, code=130)
+    command.confirmed(*ALL, code=130)
     assert (cleaned_up, world.states()) == ([HOST], ["HandingOver", None, None])
     command.traffic = lambda host: []
-    command(*ALL, code=0)
+    command.confirmed(*ALL, code=0)
     assert command.verified == [HOST, *world.hosts]
 
 
@@ -70,21 +70,21 @@ def test_verification_is_retried_after_an_outage(world, command):
         raise ClusterUnreachableError("The tenant is unreachable.", "Wait.")
 
     command.traffic = fail_once
-    command(*ALL, code=0)
+    command.confirmed(*ALL, code=0)
     assert command.verified == [HOST, *world.hosts]
 
 
 @pytest.mark.parametrize("writes", range(1, 8))
 def test_no_interruption_skips_a_verification(world, command, writes):
     command.interrupt_after(writes)
-    command("--hand-over", HOST, "--verify")
-    command("--hand-over", HOST, "--verify", code=0)
+    command.confirmed("hand-over", HOST, "--verify")
+    command.confirmed("hand-over", HOST, "--verify", code=0)
     assert HOST in command.verified
 
 
 def test_command_to_continue_keeps_the_option(world, command):
     command.interrupt_after(1)
-    assert " --yes --all --no-verify\n" in command(*ALL, "--no-verify", code=130).err
+    assert " --yes --all --no-verify\n" in command.confirmed(*ALL, "--no-verify", code=130).err
 
 
 def test_host_is_cordoned_during_its_verification(world, command):
@@ -99,7 +99,7 @@ def test_failed_host_stays_cordoned_and_is_listed(world, command, remedy):
     command.hand_over("--verify", code=3)
     command.hand_over(code=3)
     assert world.cordoned()
-    assert f"VerificationFailed  Node {HOST} failed its verification (NodePort)." in command("--list").out
+    assert f"VerificationFailed  Node {HOST} failed its verification (NodePort)." in command("list").out
     if remedy == "repair":
         command.traffic = lambda host: []
         command.hand_over()
@@ -118,7 +118,7 @@ def test_verification_that_cannot_run_fails_the_host(world, command):
     command.traffic = rejected
     command.hand_over("--verify", code=1)
     assert world.cordoned()
-    assert "VerificationFailed" in command("--list").out
+    assert "VerificationFailed" in command("list").out
 
 
 @pytest.mark.parametrize("cordoned", [False, True])
@@ -126,7 +126,7 @@ def test_host_that_0_2_0_left_unverified_is_cordoned_if_it_fails(world, command,
     command.hand_over()
     world.spec(HOST, unschedulable=cordoned)
     world.annotate(HOST, {"dpu.openshift.io/unverified": ""})
-    assert "has not passed its verification" in command("--list").out
+    assert "has not passed its verification" in command("list").out
     command.traffic = lambda host: DEAD_NODE_PORT
     command.hand_over(code=3)
     assert world.cordoned()
@@ -139,5 +139,5 @@ def test_host_that_0_2_0_left_unverified_is_cordoned_if_it_fails(world, command,
 def test_labels_reach_the_verification_and_the_command_to_continue(world, command):
     command.traffic = lambda host: DEAD_NODE_PORT
     options = ("--timeout=60s", "--allow-stranded=all", "--verify-label=team=network")
-    assert " ".join(options) in command(*ALL, *options, code=3).err
+    assert " ".join(options) in command.confirmed(*ALL, *options, code=3).err
     assert command.verify_labels == {"team": "network"}

@@ -24,7 +24,7 @@ from tests.unit.operator.commands.hosts.transition.test_checks import findings
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
 from tools.lab.hosts.workers import NETWORK_LABEL
 
-ALL = ("--hand-over", "--all")
+ALL = ("hand-over", "--all")
 HOSTNAME = "kubernetes.io/hostname"
 HERE = {HOSTNAME: HOST}
 EVERYTHING = [{"operator": "Exists"}]
@@ -193,7 +193,7 @@ def test_whole_selection_is_checked_before_the_first_eviction(world, command):
     offer(world, HOSTS, "example.com/gpu")
     deploy(world, containers=requesting("example.com/gpu"))
     assert findings(command) == []
-    assert "shop/deployment/web" in command(*ALL, code=3).err
+    assert "shop/deployment/web" in command.confirmed(*ALL, code=3).err
     assert world.tenant.writes == []
 
 
@@ -213,7 +213,7 @@ def test_option_accepts_only_the_named_workloads(world, command, value, code):
 
 def test_workload_that_appears_during_the_rollout_stops_it(world, command):
     command.traffic = lambda host: deploy(world, [HOSTS[1]], nodeSelector={HOSTNAME: HOSTS[1]}) or []
-    command(*ALL, code=3)
+    command.confirmed(*ALL, code=3)
     assert world.states() == ["HandedOver", None, None]
 
 
@@ -243,14 +243,14 @@ def test_pods_of_the_first_host_have_no_served_host_yet(world, command, host, bl
 
 
 def test_take_back_needs_another_served_host(world, command):
-    command("--hand-over", *HOSTS[:2], code=0)
+    command.confirmed("hand-over", *HOSTS[:2], code=0)
     deploy(world, **prepared())
-    assert findings(command, "--take-back") == []
-    assert "workload shop/deployment/web --undo`" in command("--take-back", "--all", code=3).err
+    assert findings(command, "take-back") == []
+    assert "workload shop/deployment/web --undo`" in command.confirmed("take-back", "--all", code=3).err
 
 
 def test_patch_without_the_node_selector_is_reported(world, command):
-    command("--hand-over", *HOSTS[:2], code=0)
+    command.confirmed("hand-over", *HOSTS[:2], code=0)
     deploy(world, **prepared() | {"nodeSelector": {}})
     assert f"may be scheduled to {HOST}, and get no network there" in command.take_back().out
 
@@ -278,14 +278,14 @@ def leave_pending(world, *conditions):
 @pytest.mark.parametrize("remedy", ["repair", "accept"])
 def test_pending_replacement_stops_the_rollout(world, command, monkeypatch, remedy):
     leave_pending(world, {"type": "PodScheduled", "status": "False", "message": "0/7 nodes are available"})
-    assert "Waiting for shop/deployment/web to run again." in command(*ALL, code=130).last_line
+    assert "Waiting for shop/deployment/web to run again." in command.confirmed(*ALL, code=130).last_line
     monkeypatch.setattr(transition, "REPLACEMENT_TIMEOUT", 0.0)
-    assert "0/7 nodes are available" in command(*ALL, code=3).err
+    assert "0/7 nodes are available" in command.confirmed(*ALL, code=3).err
     assert world.states() == ["HandedOver", None, None]
     world.assert_served()
     if remedy == "repair":
         world.tenant.put(replica("web-new", "worker-0"))
-    command(*ALL, *(["--allow-stranded=shop/deployment/web"] if remedy == "accept" else []), code=0)
+    command.confirmed(*ALL, *(["--allow-stranded=shop/deployment/web"] if remedy == "accept" else []), code=0)
     assert "dpu.openshift.io/evicted" not in world.annotations()
     assert command.verified == list(HOSTS)
 
@@ -295,7 +295,7 @@ def test_replacement_may_wait_for_another_host_under_way(world, command, monkeyp
     world.set_pool("dpu-host", maxUnavailable=2)
     leave_pending(world)
     world.break_dpu_pod("no uplink", number=2)
-    assert "Failed" not in command("--hand-over", *HOSTS[1:], HOST, "--max-unavailable=2", code=130).err
+    assert "Failed" not in command.confirmed("hand-over", *HOSTS[1:], HOST, "--max-unavailable=2", code=130).err
     assert world.states() == ["HandedOver", "HandedOver", "HandingOver"]
 
 

@@ -157,9 +157,14 @@ class World(Clusters):
         self.annotate_dpu(dpu, **NodeReport(state, config_hash=CONFIG_HASH, boot_id=boot, **fields).to_annotations())
 
     def prepare(self):
-        """Do what `--apply` does."""
+        """Do what `hosts prepare` does."""
         assert self.apply(self.plan()) == {}
         self.settle()
+
+    def restore(self, tenant, infra):
+        """Put both clusters back to the state of these clones."""
+        for server, saved in ((self.tenant, tenant), (self.infra, infra)):
+            vars(server).update(vars(saved.clone()), read_gate=server.read_gate)
 
     def set_release(self, release):
         for ref in [ref for ref in self.tenant.objects if ref.kind == DAEMON_SET]:
