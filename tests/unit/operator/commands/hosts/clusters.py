@@ -1,6 +1,8 @@
 """Both clusters before any host is prepared: three mapped DPUs, and their hosts with reported cards."""
 
 import asyncio
+import pickle
+from functools import cache
 
 from dpu_operator.commands.render import folder
 from dpu_operator.hosts import observe as hosts
@@ -39,12 +41,25 @@ def policy(name, selector, nic, *, functions=8, resource="vf"):
     return obj(SRIOV_POLICY, name, SRIOV_NAMESPACE, spec=spec)
 
 
+def copy_of(server):
+    """Return a server that shares no object with this one, so that no test can affect another through a cache."""
+    other = server.clone()
+    objects = pickle.loads(pickle.dumps(list(server.objects.values())))  # several times faster than `deepcopy`
+    other.objects = dict(zip(server.objects, objects, strict=True))
+    return other
+
+
+@cache
+def _example(name, host):
+    return ApiServer(folder.load(EXAMPLES / name).values(), host=host)
+
+
 class Clusters:
     """Two API servers that a test can change."""
 
     def __init__(self):
-        self.infra = ApiServer(folder.load(EXAMPLES / "infra").values())
-        self.tenant = ApiServer(folder.load(EXAMPLES / "tenant-4.20").values(), host="api.tenant.example:6443")
+        self.infra = copy_of(_example("infra", "api.infra.example:6443"))
+        self.tenant = copy_of(_example("tenant-4.20", "api.tenant.example:6443"))
         self.tenant.put(obj(INFRASTRUCTURE, "cluster", status={"controlPlaneTopology": "HighlyAvailable"}))
         self.tenant.put(
             obj(

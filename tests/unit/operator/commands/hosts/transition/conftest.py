@@ -11,7 +11,7 @@ from dpu_operator.commands.hosts import hosts
 from dpu_operator.hosts import host_readiness, observer, rollout
 from dpu_operator.hosts.observe import POOLS
 from dpu_operator.observe.watches import dpu_permissions
-from tests.unit.operator.commands.hosts.transition.world import HOST, World
+from tests.unit.operator.commands.hosts.transition.world import HOST, bare_world, prepared_world
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
 from tests.unit.operator.test_cli import run
 
@@ -101,7 +101,9 @@ class Command:
         self.meanwhile()
         if self._interrupted:
             return
-        self.world.tick()
+        # The controllers are deterministic: if they changed nothing in this state before, they would not now.
+        if self._history[-2:] != [self.world.version()] * 2:
+            self.world.tick()
         self._history.append(self.world.version())
         assert len(self._history) < 30 * len(self.world.hosts), "the command never finishes"
         if self._history.count(self._history[-1]) == self.max_idle:
@@ -116,12 +118,28 @@ def size():
 @pytest.fixture
 def bare(size):
     """Clusters in which `hosts prepare` has not run."""
-    return World(size)
+    return bare_world(size).copy()
 
 
 @pytest.fixture
-def world(bare):
-    bare.prepare()
+def world(bare, size):
+    bare.restore(prepared_world(size))
+    return bare
+
+
+@pytest.fixture(scope="session")
+def served_worlds():
+    return {}
+
+
+@pytest.fixture
+def served(bare, size, command, served_worlds):
+    """Clusters in which the first host has been handed over. The command runs only for the first such test."""
+    if size not in served_worlds:
+        bare.restore(prepared_world(size))
+        command.hand_over()
+        served_worlds[size] = bare.copy()
+    bare.restore(served_worlds[size])
     return bare
 
 

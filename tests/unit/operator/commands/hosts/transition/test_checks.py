@@ -310,23 +310,21 @@ TAKE_BACK_FAILURES = {
 
 
 @pytest.mark.parametrize("case", TAKE_BACK_FAILURES)
-def test_take_back_is_rejected(world, command, case):
-    command.hand_over()
+def test_take_back_is_rejected(served, command, case):
     assert findings(command, "take-back") == []
-    world.tenant.writes.clear()
+    served.tenant.writes.clear()
     arrange, message = TAKE_BACK_FAILURES[case]
-    arrange(world)
+    arrange(served)
     assert message in command.take_back(code=3).err
-    assert world.tenant.writes == []
+    assert served.tenant.writes == []
 
 
-def test_take_back_keeps_the_labels_of_a_host_that_falls_silent(world, command):
-    command.hand_over()
-    command.meanwhile = lambda: world.cordoned() and world.set_ready(HOST, "Unknown")
-    world.tenant.put(pod("web"))
+def test_take_back_keeps_the_labels_of_a_host_that_falls_silent(served, command):
+    command.meanwhile = lambda: served.cordoned() and served.set_ready(HOST, "Unknown")
+    served.tenant.put(pod("web"))
     assert command.waits("take-back").startswith(f"Waiting for the kubelet of {HOST} to report.")
-    assert neighbours.is_silent(world.node())
-    assert world.labels().keys() >= {workers.NETWORK_LABEL, workers.POOL_LABEL}
+    assert neighbours.is_silent(served.node())
+    assert served.labels().keys() >= {workers.NETWORK_LABEL, workers.POOL_LABEL}
 
 
 def test_take_back_rejects_a_dpu(world, command):

@@ -8,14 +8,13 @@ from tests.unit.operator.commands.hosts.transition.world import HOST
 
 
 @pytest.fixture
-def outdated(world, command):
-    command.hand_over()
+def outdated(served):
     config = machine_config_of_0_2_0()
-    world.tenant.apply_now(ref_of(config), config)
-    world.settle()
-    world.assert_served()
-    world.reboots.clear()
-    return world
+    served.tenant.apply_now(ref_of(config), config)
+    served.settle()
+    served.assert_served()
+    served.reboots.clear()
+    return served
 
 
 def test_only_a_hand_over_needs_prepare(outdated, command):

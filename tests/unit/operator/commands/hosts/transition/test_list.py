@@ -28,19 +28,17 @@ def test_state_follows_the_host(bare, command):
     assert first_host(command) == ("Prepared", "")
 
 
-def test_host_with_a_broken_or_missing_dpu_is_not_served(world, command):
-    command.hand_over()
-    world.break_dpu_pod("invalid encap IP")
+def test_host_with_a_broken_or_missing_dpu_is_not_served(served, command):
+    served.break_dpu_pod("invalid encap IP")
     state, message = first_host(command)
     assert (state, "invalid encap IP" in message) == ("NotServed", True)
-    world.infra_api.delete("v1/Pod", "ovnkube-node-0", "tenant-1")
-    world.infra_api.delete("v1/Node", DPU)
+    served.infra_api.delete("v1/Pod", "ovnkube-node-0", "tenant-1")
+    served.infra_api.delete("v1/Node", DPU)
     assert first_host(command) == ("NotServed", "No DPU of this OVNKubeConfig is mapped to it.")
 
 
-def test_table_has_a_line_for_each_selected_host(world, command):
-    command.hand_over()
-    world.tenant.writes.clear()
+def test_table_has_a_line_for_each_selected_host(served, command):
+    served.tenant.writes.clear()
     outcome = command("list", code=0)
     assert outcome.out.splitlines() == [
         "HOST        DPU    STATE     MESSAGE",
@@ -50,12 +48,11 @@ def test_table_has_a_line_for_each_selected_host(world, command):
     ]
     assert outcome.err == "3 hosts: 2 Prepared, 1 Served.\n"
     assert command("list", "-l", "kubernetes.io/hostname=dpu-host-1", code=0).err == "1 host: 1 Prepared.\n"
-    assert world.tenant.writes == []
+    assert served.tenant.writes == []
 
 
-def test_served_host_shows_what_an_upgrade_needs(world, command):
-    command.hand_over()
-    world.set_release("4.23.1")
+def test_served_host_shows_what_an_upgrade_needs(served, command):
+    served.set_release("4.23.1")
     state, message = first_host(command)
     assert (state, "dpu-virtual-functions is missing. Run `dpu-operator hosts prepare" in message) == ("Served", True)
 

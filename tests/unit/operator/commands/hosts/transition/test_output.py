@@ -3,6 +3,7 @@
 import io
 import os
 import signal
+from types import SimpleNamespace
 
 import pytest
 
@@ -127,10 +128,11 @@ def test_sigterm_prints_the_state(world, command):
     assert "is partly handed over" in command.hand_over(code=130).err
 
 
-def test_timeout_prints_the_wait_and_the_state(world, command, monkeypatch):
-    command.hand_over()
-    world.break_dpu_pod("invalid encap IP")
+def test_timeout_prints_the_wait_and_the_state(served, command, monkeypatch):
+    served.break_dpu_pod("invalid encap IP")
     monkeypatch.setattr(rollout, "FIRST_INTERVAL", 60.0)
+    # The first observation leaves a millisecond, to which the pause is shortened.
+    monkeypatch.setattr(rollout, "time", SimpleNamespace(monotonic=lambda: 0.999 * command.observations))
     cause, state, *_ = command.hand_over("--timeout", "1s", code=4).err.splitlines()
     assert cause.startswith("Timed out after 1 s. Waiting for pod tenant-1/ovnkube-node-0 on dpu-0 to be ready.")
     assert state.endswith("Its pod network depends on its DPU.")

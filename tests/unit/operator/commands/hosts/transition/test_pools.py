@@ -78,11 +78,10 @@ def test_hand_over_waits_for_the_build(world, command, state):
     assert world.tenant.writes == []
 
 
-def test_failed_build_stops_a_take_back(world, command):
-    command.hand_over()
-    layer(world, "worker", "Failed")
+def test_failed_build_stops_a_take_back(served, command):
+    layer(served, "worker", "Failed")
     assert "MachineOSBuild worker has failed" in command.take_back(code=3).err
-    world.assert_served()
+    served.assert_served()
 
 
 def test_different_image_for_hosts_is_a_warning(world, command):
@@ -155,20 +154,18 @@ def test_hosts_that_were_cordoned_beforehand_do_not_block_each_other(world, comm
     command.confirmed("hand-over", "--all", code=0)
 
 
-def test_take_back_keeps_the_network_until_the_image_is_built(world, command):
-    command.hand_over()
-    layer(world, "worker")
-    command.meanwhile = lambda: world.cordoned() and update(world, "worker")
+def test_take_back_keeps_the_network_until_the_image_is_built(served, command):
+    layer(served, "worker")
+    command.meanwhile = lambda: served.cordoned() and update(served, "worker")
     assert "to be built" in command.waits("take-back")
-    world.assert_served(cordoned=True)
+    served.assert_served(cordoned=True)
 
 
-def test_host_that_failed_its_verification_is_not_waited_for(world, command):
-    command.hand_over()
+def test_host_that_failed_its_verification_is_not_waited_for(served, command):
     command.traffic = lambda host: DEAD_NODE_PORT
     command.confirmed("hand-over", HOSTS[1], "--verify", code=3)
     assert "dpu-host-1 is cordoned after a failed verification" in command.confirmed("hand-over", HOSTS[2], code=3).err
-    update(world, "dpu-host")
+    update(served, "dpu-host")
     command.take_back()
 
 

@@ -39,10 +39,10 @@ def served(world, command):
 
 def run_and_undo(world, command, *words):
     """Return the command's outcome, its writes and the hosts' states, and put the clusters back as they were."""
-    before = world.tenant.clone(), world.infra.clone()
+    before = world.copy()
     world.tenant.writes.clear()
     result = command.exactly(*words), world.tenant.written(), world.states()
-    world.restore(*before)
+    world.restore(before)
     return result
 
 

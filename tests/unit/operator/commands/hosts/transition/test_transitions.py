@@ -74,22 +74,20 @@ def test_address_is_preset_only_for_the_old_webhook(world, command, release, add
     assert patch["metadata"]["annotations"].get(workers.DPU_HOST_ADDR) == address
 
 
-def test_take_back_needs_no_infra_cluster(world, command):
-    command.hand_over()
-    world.operator_runs = False
-    world.infra.cut(Unreachable("connection refused"))
+def test_take_back_needs_no_infra_cluster(served, command):
+    served.operator_runs = False
+    served.infra.cut(Unreachable("connection refused"))
     command.take_back("-f", CONFIG)
-    world.assert_own_network()
+    served.assert_own_network()
 
 
-def test_take_back_of_a_host_that_is_not_ready(world, command):
-    command.hand_over()
-    world.tenant.remove(next(ref for ref in world.tenant.objects if ref.name.startswith("dpu-management")))
-    world.settle()
-    assert not mco_rules.node_ready(world.node())
-    world.spec("worker-0", unschedulable=True)
+def test_take_back_of_a_host_that_is_not_ready(served, command):
+    served.tenant.remove(next(ref for ref in served.tenant.objects if ref.name.startswith("dpu-management")))
+    served.settle()
+    assert not mco_rules.node_ready(served.node())
+    served.spec("worker-0", unschedulable=True)
     command.take_back()
-    world.assert_own_network()
+    served.assert_own_network()
 
 
 @pytest.mark.parametrize("writes", range(1, 6))
@@ -106,14 +104,13 @@ def test_interrupted_hand_over(world, command, writes, then):
 
 @pytest.mark.parametrize("writes", range(1, 5))
 @pytest.mark.parametrize("then", ["resume", "reverse"])
-def test_interrupted_take_back(world, command, writes, then):
-    command.hand_over()
+def test_interrupted_take_back(served, command, writes, then):
     command.interrupt_after(writes)
     command.take_back(code=130)
-    assert world.annotations()[STATE] == "TakingBack"
-    world.settle()
+    assert served.annotations()[STATE] == "TakingBack"
+    served.settle()
     (command.take_back if then == "resume" else command.hand_over)()
-    (world.assert_own_network if then == "resume" else world.assert_served)()
+    (served.assert_own_network if then == "resume" else served.assert_served)()
 
 
 def test_host_with_a_pool_label_set_by_hand_is_still_drained(world, command):
@@ -133,13 +130,12 @@ def test_reversal_during_the_reboot(world, command):
 
 
 @pytest.mark.parametrize("way", ["hand-over", "take-back"])
-def test_finished_command_changes_nothing(world, command, way):
-    command.hand_over()
+def test_finished_command_changes_nothing(served, command, way):
     command.confirmed(way, HOST, code=0)
-    world.spec(HOST, unschedulable=True)
-    world.tenant.writes.clear()
+    served.spec(HOST, unschedulable=True)
+    served.tenant.writes.clear()
     assert "It is still cordoned" in command.confirmed(way, HOST, code=0).out
-    assert world.tenant.writes == []
+    assert served.tenant.writes == []
 
 
 def test_administrators_cordon_outlasts_both_reboots(world, command):
@@ -151,13 +147,12 @@ def test_administrators_cordon_outlasts_both_reboots(world, command):
 
 
 @pytest.mark.parametrize("cordoned_before", [False, True])
-def test_take_back_of_a_host_that_the_operator_has_drained(world, command, cordoned_before):
-    command.hand_over()
-    world.spec(HOST, unschedulable=True)
+def test_take_back_of_a_host_that_the_operator_has_drained(served, command, cordoned_before):
+    served.spec(HOST, unschedulable=True)
     marks = {"drained-for": "tenant-1/cluster dpu-0", "cordoned-before": str(cordoned_before).lower()}
-    world.annotate(HOST, {f"dpu.openshift.io/{name}": value for name, value in marks.items()})
+    served.annotate(HOST, {f"dpu.openshift.io/{name}": value for name, value in marks.items()})
     command.take_back()
-    world.assert_own_network(cordoned=cordoned_before)
+    served.assert_own_network(cordoned=cordoned_before)
 
 
 def test_older_command_yields_to_an_opposite_one(world, command):
@@ -172,17 +167,16 @@ def test_older_command_yields_to_an_opposite_one(world, command):
     assert world.reboots == []
 
 
-def test_newer_command_continues_if_the_older_one_finishes_first(world, command):
-    command.hand_over()
-    world.annotate(HOST, {STATE: "HandingOver"})
+def test_newer_command_continues_if_the_older_one_finishes_first(served, command):
+    served.annotate(HOST, {STATE: "HandingOver"})
 
     def finish():
-        if command.observations and world.annotations()[STATE] == "HandingOver":
-            world.annotate(HOST, {STATE: "HandedOver"})
+        if command.observations and served.annotations()[STATE] == "HandingOver":
+            served.annotate(HOST, {STATE: "HandedOver"})
 
     command.meanwhile = finish
     command.take_back()
-    world.assert_own_network()
+    served.assert_own_network()
 
 
 def test_max_unavailable_is_left_alone(world, command):
@@ -208,12 +202,11 @@ def test_daemon_set_pods_are_evicted_last(world, command):
     assert world.workloads() == {"tuned", "tolerant"}
 
 
-def test_take_back_evicts_pods_while_they_have_a_network(world, command):
-    command.hand_over()
-    world.tenant.put(pod("web", containers=WITH_FUNCTION))
+def test_take_back_evicts_pods_while_they_have_a_network(served, command):
+    served.tenant.put(pod("web", containers=WITH_FUNCTION))
 
     def check():
-        assert workers.NETWORK_LABEL in world.labels() or not world.workloads()
+        assert workers.NETWORK_LABEL in served.labels() or not served.workloads()
 
     command.meanwhile = check
     command.take_back("--allow-stranded", "all")

@@ -122,18 +122,17 @@ def test_verification_that_cannot_run_fails_the_host(world, command):
 
 
 @pytest.mark.parametrize("cordoned", [False, True])
-def test_host_that_0_2_0_left_unverified_is_cordoned_if_it_fails(world, command, cordoned):
-    command.hand_over()
-    world.spec(HOST, unschedulable=cordoned)
-    world.annotate(HOST, {"dpu.openshift.io/unverified": ""})
+def test_host_that_0_2_0_left_unverified_is_cordoned_if_it_fails(served, command, cordoned):
+    served.spec(HOST, unschedulable=cordoned)
+    served.annotate(HOST, {"dpu.openshift.io/unverified": ""})
     assert "has not passed its verification" in command("list").out
     command.traffic = lambda host: DEAD_NODE_PORT
     command.hand_over(code=3)
-    assert world.cordoned()
+    assert served.cordoned()
     command.traffic = lambda host: []
     command.hand_over()
-    world.assert_served(cordoned=cordoned)
-    assert world.reboots == ["dpu-host"]
+    served.assert_served(cordoned=cordoned)
+    assert served.reboots == ["dpu-host"]
 
 
 def test_labels_reach_the_verification_and_the_command_to_continue(world, command):

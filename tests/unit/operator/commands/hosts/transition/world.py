@@ -6,6 +6,7 @@ import dataclasses
 import datetime as dt
 import json
 import uuid
+from functools import cache
 
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.kinds import DAEMON_SET, LEASE, NODE, POD, SECRET, VALIDATING_WEBHOOK
@@ -20,7 +21,7 @@ from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Topology
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from dpu_shared.steps import Disruption
-from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters, obj
+from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters, copy_of, obj
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import example_config
@@ -83,10 +84,12 @@ class LabClient:
         self._server.remove(self._ref(kind, name, namespace))
 
     def _refs(self, kind):
-        return [ref for ref in self._server.objects if f"{ref.kind.api_version}/{ref.kind.kind}" == kind]
+        api_version, _, name = kind.rpartition("/")
+        return [ref for ref in self._server.objects if ref.kind.kind == name and ref.kind.api_version == api_version]
 
     def _ref(self, kind, name, namespace):
-        return next((ref for ref in self._refs(kind) if (ref.name, ref.namespace) == (name, namespace)), None)
+        named = [ref for ref in self._server.objects if ref.name == name and ref.namespace == namespace]
+        return next((ref for ref in named if f"{ref.kind.api_version}/{ref.kind.kind}" == kind), None)
 
 
 class World(Clusters):
@@ -101,6 +104,7 @@ class World(Clusters):
         self.webhook_account = ApiServer([obj(NODE, HOST)])
         """Receives the dry run that impersonates ovnkube."""
         self.operator_runs = True
+        self._operator_saw = None
         self.disrupted = {}
         """For each DPU whose agent has applied a pending change, the workloads that its host had then."""
         self.reboots = []
@@ -112,6 +116,23 @@ class World(Clusters):
         self._infra_view, side = self.observe()
         self._tenant_view = side.tenant
         self.settle()
+
+    def copy(self):
+        """Return an independent world in the same state. That is much faster than building one."""
+        other = copy.copy(self)
+        other.tenant, other.infra = ApiServer(), ApiServer()
+        other.api, other.infra_api = LabClient(other.tenant), LabClient(other.infra)
+        other.dpu_account, other.webhook_account = copy_of(self.dpu_account), copy_of(self.webhook_account)
+        other.restore(self)
+        return other
+
+    def restore(self, saved):
+        """Take over the state of another world of this size, in place: a command is connected to these servers."""
+        for server, source in ((self.tenant, saved.tenant), (self.infra, saved.infra)):
+            vars(server).update(vars(copy_of(source)), read_gate=server.read_gate)
+        self.hosts, self.reboots, self.disrupted = list(saved.hosts), list(saved.reboots), dict(saved.disrupted)
+        self._operator_saw = None
+        self._renew_lease()
 
     def _add_machines(self, number):
         """Add a host and its DPU as copies of the first ones."""
@@ -136,8 +157,7 @@ class World(Clusters):
         self.infra.put(config)
         kubeconfig = base64.b64encode(with_cluster(server="https://api.dpus.example:6443").encode()).decode()
         self.infra.put(obj(SECRET, "tenant-kubeconfig", "tenant-1", data={"config": kubeconfig}))
-        lease = {"holderIdentity": "operator", "renewTime": dt.datetime.now(dt.UTC).isoformat()}
-        self.infra.put(obj(LEASE, "dpu-network-operator", "kube-system", spec=lease))
+        self._renew_lease()
         for number in range(len(self.hosts)):
             dpu = f"dpu-{number}"
             self.report(dpu, host_pf_macs=(mac_of(number),))
@@ -150,6 +170,10 @@ class World(Clusters):
             made["metadata"]["labels"] = {"app": "ovnkube-node"}
             self.infra.put(made)
 
+    def _renew_lease(self):
+        lease = {"holderIdentity": "operator", "renewTime": dt.datetime.now(dt.UTC).isoformat()}
+        self.infra.put(obj(LEASE, "dpu-network-operator", "kube-system", spec=lease))
+
     # Methods that tests use to change the clusters
 
     def report(self, dpu=DPU, state=State.READY, **fields):
@@ -160,11 +184,6 @@ class World(Clusters):
         """Do what `hosts prepare` does."""
         assert self.apply(self.plan()) == {}
         self.settle()
-
-    def restore(self, tenant, infra):
-        """Put both clusters back to the state of these clones."""
-        for server, saved in ((self.tenant, tenant), (self.infra, infra)):
-            vars(server).update(vars(saved.clone()), read_gate=server.read_gate)
 
     def set_release(self, release):
         for ref in [ref for ref in self.tenant.objects if ref.kind == DAEMON_SET]:
@@ -235,7 +254,8 @@ class World(Clusters):
 
     def tick(self):
         self.machine_config_operator()
-        if self.operator_runs:
+        if self.operator_runs and self._operator_input() != self._operator_saw:
+            self._operator_saw = self._operator_input()
             self.operator()
         self.agents()
         neighbours.step(self.api, self.infra_api, self.hosts)
@@ -247,6 +267,10 @@ class World(Clusters):
             if self.version() == before:
                 return
         raise AssertionError("the clusters do not settle")
+
+    def _operator_input(self):
+        """Return the versions of what `operator` reads and writes. Planning is too slow to repeat without a change."""
+        return self.infra._version, [node["metadata"]["resourceVersion"] for node in self.api.list("v1/Node")]
 
     def operator(self):
         """Write the DPUs' variables with the product's own planner."""
@@ -315,3 +339,17 @@ class World(Clusters):
         self.spec(name, unschedulable=None)
         if name == HOST:
             self.reboots.append(desired.removeprefix("rendered-").rpartition("-")[0])
+
+
+@cache
+def bare_world(size):
+    """Return a shared world in which `hosts prepare` has not run. Change only a copy of it."""
+    return World(size)
+
+
+@cache
+def prepared_world(size):
+    """Return a shared world after `hosts prepare`. Change only a copy of it."""
+    world = bare_world(size).copy()
+    world.prepare()
+    return world
