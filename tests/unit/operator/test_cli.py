@@ -7,7 +7,9 @@ import re
 import shutil
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -36,9 +38,14 @@ def _clean(monkeypatch):
         monkeypatch.delenv(name)
 
 
+_parser = cache(cli._parser)
+"""Building the parser of all commands takes longer than most commands do. Parsing does not change it."""
+
+
 def run(capsys, *arguments):
     try:
-        code = cli.main(arguments)
+        with mock.patch.object(cli, "_parser", _parser):
+            code = cli.main(arguments)
     except SystemExit as end:
         code = int(str(end.code or 0))
     out = capsys.readouterr()
@@ -307,6 +314,7 @@ def test_unknown_output_format_lists_the_choices(capsys):
     assert re.search(r"choose from '?yaml'?, '?json'?", run(capsys, "render", "-o", "xml")[2])
 
 
+@cache
 def parsers():
     """Return the main parser and each subcommand's parser, by name."""
 
@@ -372,7 +380,7 @@ def test_every_command_has_help_with_valid_examples(capsys):
             re.MULTILINE,
         ):
             command = re.split(r"\s{2,}|\s\|\s", line)[0]
-            assert callable(cli._parser().parse_args(command.split()).action)
+            assert callable(parsers()[""].parse_args(command.split()).action)
 
 
 def test_help_documents_the_exit_codes(capsys):

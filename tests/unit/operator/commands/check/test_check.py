@@ -8,6 +8,7 @@ import json
 import socket
 import sys
 from collections.abc import Callable
+from functools import cache
 
 import pytest
 
@@ -31,11 +32,16 @@ Capture = pytest.CaptureFixture[str]
 TOKEN = f"token-{MARK}"
 
 
+@cache
+def _example_objects():
+    return tuple(folder.load(EXAMPLES / "tenant-4.20").values())
+
+
 class Tenant(ApiServer):
     """A simulated API server with the example tenant's objects."""
 
     def __init__(self, _):
-        super().__init__(folder.load(EXAMPLES / "tenant-4.20").values(), host="api.tenant.example:6443")
+        super().__init__(_example_objects(), host="api.tenant.example:6443")
         self.refuse = refusals[-1]
 
 

@@ -3,12 +3,12 @@
 import json
 
 import pytest
-import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator.commands.files import yaml_files
 from dpu_operator.commands.files.unneeded import blank_unneeded
+from tests import libyaml as yaml
 
 NEEDED = {"ConfigMap", "Node"}
 TEXTS = st.sampled_from(
