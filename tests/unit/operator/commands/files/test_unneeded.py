@@ -55,7 +55,17 @@ def needed(text, path, kinds, *spaces):
     return [each for each in read if each["kind"] in NEEDED and each["metadata"].get("namespace") != "y"]
 
 
-@pytest.mark.parametrize("layout", ["documents", "list", "typed list", "windows", "flow", "json"])
+@pytest.mark.parametrize(
+    "layout",
+    [
+        pytest.param("documents", marks=pytest.mark.exhaustive),
+        "list",
+        pytest.param("typed list", marks=pytest.mark.exhaustive),
+        pytest.param("windows", marks=pytest.mark.exhaustive),
+        pytest.param("flow", marks=pytest.mark.exhaustive),
+        pytest.param("json", marks=pytest.mark.exhaustive),
+    ],
+)
 @given(objects=st.lists(OBJECTS, max_size=5))
 def test_needed_objects_are_read_in_any_layout(tmp_path_factory, layout, objects):
     path = tmp_path_factory.getbasetemp() / f"{layout}.yaml"

@@ -89,6 +89,7 @@ DATA = st.recursive(
 )
 
 
+@pytest.mark.exhaustive
 @given(st.dictionaries(TEXT, DATA, max_size=4))
 def test_any_data_round_trips(data):
     assert yaml.load(as_yaml(data), yaml.CSafeLoader) == data

@@ -24,6 +24,7 @@ from dpu_operator.model.objects import Ref
 from dpu_shared.node_report import State
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj, port
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, gateway, mac_of, pod
+from tests.unit.operator.commands.matrix import exhaustive_except
 from tests.unit.operator.test_cli import CONFIG as RESOURCE_FILE
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import neighbours, sriov_operator, workers
@@ -263,13 +264,17 @@ def test_hand_over_is_rejected_if_the_resource_is_only_in_a_file(world, command)
     assert (outcome.out, world.tenant.writes) == ("", [])
 
 
-@pytest.mark.parametrize("case", HARMLESS)
+@pytest.mark.parametrize(
+    "case", exhaustive_except(HARMLESS, "nothing", "second address on the port", "NMState policy for another interface")
+)
 def test_hand_over_is_not_rejected(world, command, case):
     HARMLESS[case](world)
     assert findings(command) == []
 
 
-@pytest.mark.parametrize("case", WARNINGS)
+@pytest.mark.parametrize(
+    "case", exhaustive_except(WARNINGS, "old webhook", "DPUs' server unreachable", "tolerant DaemonSet")
+)
 def test_warning_comes_before_the_first_change(world, command, case):
     arrange, message = WARNINGS[case]
     arrange(world)
@@ -284,6 +289,7 @@ def test_command_waits_for_the_device_plugin_to_be_updated(world, command, monke
     assert world.tenant.writes == []
 
 
+@pytest.mark.exhaustive
 def test_command_waits_for_another_hosts_hand_over(world, command):
     command.interrupt_after(2)
     command.confirmed("hand-over", HOSTS[1], code=130)
@@ -309,7 +315,7 @@ TAKE_BACK_FAILURES = {
 }
 
 
-@pytest.mark.parametrize("case", TAKE_BACK_FAILURES)
+@pytest.mark.parametrize("case", exhaustive_except(TAKE_BACK_FAILURES, "host silent", "pool full"))
 def test_take_back_is_rejected(served, command, case):
     assert findings(command, "take-back") == []
     served.tenant.writes.clear()

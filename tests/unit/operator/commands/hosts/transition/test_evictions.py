@@ -1,11 +1,14 @@
 """A transition treats the responses to its evictions as `kubectl drain` does."""
 
+import pytest
+
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, NAMESPACE
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import SHOP, pod
 
 
+@pytest.mark.exhaustive
 def test_terminating_namespace_is_waited_for(world, command):
     world.tenant.put(pod("web"))
     world.tenant.put(obj(NAMESPACE, SHOP, status={"phase": "Terminating"}))

@@ -34,6 +34,7 @@ def test_host_keeps_its_own_network_until_the_change_is_applied(world, command):
     assert world.reboots == []
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("writes", range(1, 6))
 def test_interrupted_hand_over_resumes(world, command, writes):
     command.interrupt_after(writes)
@@ -43,6 +44,7 @@ def test_interrupted_hand_over_resumes(world, command, writes):
     assert world.disrupted == {DPU: []}
 
 
+@pytest.mark.exhaustive
 def test_host_that_was_uncordoned_meanwhile_is_drained_again(world, command):
     command.interrupt_after(3)
     command.hand_over(code=130)

@@ -92,7 +92,13 @@ def test_wait_for_a_missing_pod_quotes_the_operator(world, command):
     assert world.tenant.writes == []
 
 
-@pytest.mark.parametrize("error", [Unreachable("connection refused"), ApiError(503, "Unavailable", "no leader")])
+@pytest.mark.parametrize(
+    "error",
+    [
+        Unreachable("connection refused"),
+        pytest.param(ApiError(503, "Unavailable", "no leader"), marks=pytest.mark.exhaustive),
+    ],
+)
 def test_unavailable_tenant_is_waited_for(world, command, error):
     failures = iter([error] * 3)
     world.tenant.refuse = lambda verb, _: next(failures, None) if verb == "patch" else None
@@ -102,10 +108,14 @@ def test_unavailable_tenant_is_waited_for(world, command, error):
 @pytest.mark.parametrize(
     ("writes", "state"),
     [
-        (1, "it is cordoned, tainted, Ready. It runs its own Open vSwitch and ovnkube."),
-        (2, "Its reboot has been requested, and happens without this command."),
+        pytest.param(
+            1, "it is cordoned, tainted, Ready. It runs its own Open vSwitch and ovnkube.", marks=pytest.mark.exhaustive
+        ),
+        pytest.param(
+            2, "Its reboot has been requested, and happens without this command.", marks=pytest.mark.exhaustive
+        ),
         (3, "it is cordoned, tainted, not Ready. It has no pod network until you continue or go back."),
-        (4, "Its pod network depends on its DPU."),
+        pytest.param(4, "Its pod network depends on its DPU.", marks=pytest.mark.exhaustive),
     ],
 )
 def test_interrupt_prints_the_state_and_both_commands(world, command, writes, state):
@@ -145,7 +155,10 @@ def test_missing_permission_prints_the_state(world, command):
     assert "It runs its own Open vSwitch and ovnkube." in error
 
 
-@pytest.mark.parametrize(("typed", "options", "code"), [("yes\n", [], 0), ("no\n", [], 1), ("", ["--yes"], 0)])
+@pytest.mark.parametrize(
+    ("typed", "options", "code"),
+    [("yes\n", [], 0), ("no\n", [], 1), pytest.param("", ["--yes"], 0, marks=pytest.mark.exhaustive)],
+)
 def test_terminal_is_prompted_first(world, command, monkeypatch, typed, options, code):  # noqa: PLR0917 - three are fixtures
     terminal = io.StringIO(typed)
     monkeypatch.setattr(terminal, "isatty", lambda: True)

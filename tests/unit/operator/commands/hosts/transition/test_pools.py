@@ -69,7 +69,7 @@ def test_first_host_boots_once_into_the_layered_image(world, command):
     assert world.reboots == ["dpu-host", "worker"]
 
 
-@pytest.mark.parametrize("state", ["Building", "outdated"])
+@pytest.mark.parametrize("state", ["Building", pytest.param("outdated", marks=pytest.mark.exhaustive)])
 def test_hand_over_waits_for_the_build(world, command, state):
     layer(world, "dpu-host", state.replace("outdated", "Succeeded"))
     if state == "outdated":
@@ -123,12 +123,14 @@ def test_no_host_starts_while_its_present_pool_updates(world, command):
     assert max(counts) == 1
 
 
+@pytest.mark.exhaustive
 def test_stalled_update_of_the_present_pool_is_not_waited_for(world, command):
     world.spec(HOSTS[1], unschedulable=True)
     update(world, "worker")
     command.hand_over()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("way", "pool"), [("hand-over", "dpu-host"), ("take-back", "worker")])
 def test_update_that_begins_during_the_drain_goes_first(world, command, way, pool):
     command.confirmed("hand-over", *(HOSTS[1:] if pool == "dpu-host" else [HOST]), code=0)
@@ -139,6 +141,7 @@ def test_update_that_begins_during_the_drain_goes_first(world, command, way, poo
     assert max(counts) == 1
 
 
+@pytest.mark.exhaustive
 def test_room_is_counted_again_after_the_drain(world, command):
     command.confirmed("hand-over", HOSTS[1], code=0)
     stop_in_the_drain(world, command, "hand-over")
@@ -148,6 +151,7 @@ def test_room_is_counted_again_after_the_drain(world, command):
     command.hand_over()
 
 
+@pytest.mark.exhaustive
 def test_hosts_that_were_cordoned_beforehand_do_not_block_each_other(world, command):
     for host in HOSTS:
         world.spec(host, unschedulable=True)
@@ -161,6 +165,7 @@ def test_take_back_keeps_the_network_until_the_image_is_built(served, command):
     served.assert_served(cordoned=True)
 
 
+@pytest.mark.exhaustive
 def test_host_that_failed_its_verification_is_not_waited_for(served, command):
     command.traffic = lambda host: DEAD_NODE_PORT
     command.confirmed("hand-over", HOSTS[1], "--verify", code=3)
@@ -169,6 +174,7 @@ def test_host_that_failed_its_verification_is_not_waited_for(served, command):
     command.take_back()
 
 
+@pytest.mark.exhaustive
 def test_node_that_died_in_its_update_only_takes_room(world, command):
     command.confirmed("hand-over", *HOSTS[:2], code=0)
     world.set_ready(HOSTS[1], "Unknown")
@@ -178,6 +184,7 @@ def test_node_that_died_in_its_update_only_takes_room(world, command):
     command.take_back()
 
 
+@pytest.mark.exhaustive
 def test_host_without_a_network_is_finished_with_an_outdated_machine_config(world, command):
     command.interrupt_after(2)
     command.hand_over(code=130)

@@ -8,6 +8,7 @@ from dpu_operator.model.kinds import SRIOV_POLICY
 from dpu_operator.model.objects import RESOURCE_ANNOTATION
 from tests.unit.operator.commands.hosts.clusters import obj, policy, port
 from tests.unit.operator.commands.hosts.transition.world import HOST, mac_of
+from tests.unit.operator.commands.matrix import exhaustive_except
 from tests.unit.operator.stage import network_attachment
 
 COUNT = "mgmt-port-resource-count"
@@ -53,7 +54,7 @@ def test_webhook_accepts_each_change_of_the_number(tenant):
     assert count(tenant) == "1"
 
 
-@pytest.mark.parametrize("writes", range(1, 5))
+@pytest.mark.parametrize("writes", exhaustive_except(range(1, 5), 2))
 def test_interrupted_change_resumes(tenant, command, writes):
     command.confirmed("prepare", code=0)
     limit = len(tenant.tenant.writes) + writes

@@ -11,6 +11,7 @@ from dpu_operator.model.kinds import MACHINE_CONFIG, POD, SERVICE_ACCOUNT
 from dpu_operator.model.objects import ref_of
 from tests.unit.operator.commands.hosts.clusters import obj, policy
 from tests.unit.operator.commands.hosts.transition.world import HOST
+from tests.unit.operator.commands.matrix import exhaustive_except
 from tests.unit.operator.test_cli import CONFIG
 
 
@@ -20,7 +21,7 @@ def lasting_objects(world):
     return {ref for ref in world.tenant.objects if ref.kind not in (POD, SERVICE_ACCOUNT)} - rendered
 
 
-@pytest.mark.parametrize("release", ["4.20.3", "4.23.1"])
+@pytest.mark.parametrize("release", [pytest.param("4.20.3", marks=pytest.mark.exhaustive), "4.23.1"])
 def test_only_shared_settings_are_left(bare, command, release):
     bare.set_release(release)
     before, labels = lasting_objects(bare), bare.labels()
@@ -34,7 +35,7 @@ def test_only_shared_settings_are_left(bare, command, release):
     assert "has nothing to remove" in command.confirmed("remove", "-f", CONFIG, code=0).out
 
 
-@pytest.mark.parametrize("partly", [False, True])
+@pytest.mark.parametrize("partly", [pytest.param(False, marks=pytest.mark.exhaustive), True])
 def test_host_without_its_own_network_blocks_the_removal(world, command, partly):
     if partly:
         command.interrupt_after(1)
@@ -51,7 +52,7 @@ def test_administrators_objects_stay(world, command):
     assert all(each in world.tenant.objects.values() for each in stored)
 
 
-@pytest.mark.parametrize("deletions", range(5))
+@pytest.mark.parametrize("deletions", exhaustive_except(range(5), 3))
 def test_interrupted_removal_resumes(world, command, deletions):
     error = ApiError(403, "Forbidden", "no")
     world.tenant.refuse = lambda verb, _: error if verb == "delete" and len(world.tenant.writes) == deletions else None

@@ -15,6 +15,7 @@ from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, NODE, POD, SRIOV_NODE_STATE
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import SHOP, pod
+from tests.unit.operator.commands.matrix import exhaustive_except
 from tools.lab.cluster import mco_rules
 from tools.lab.cluster.client import name_of
 from tools.lab.hosts import workers
@@ -69,12 +70,14 @@ def test_one_host_goes_first_and_then_several(world, command):
         assert outcome.last_line == "4 of 4 hosts done."
 
 
+@pytest.mark.exhaustive
 def test_default_is_one_at_a_time(world, command):
     history = record_states(world, command)
     command.confirmed("hand-over", *world.hosts[:3], code=0)
     assert (most_at_once(history), world.states()) == (1, [OVER, OVER, OVER, None])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("limit", [1, 2])
 def test_pool_limits_hosts_that_are_still_being_drained(world, command, limit):
     for way, pool in (("hand-over", "dpu-host"), ("take-back", "worker")):
@@ -87,6 +90,7 @@ def test_pool_limits_hosts_that_are_still_being_drained(world, command, limit):
         assert f"Waiting for room in MachineConfigPool {pool}." in out
 
 
+@pytest.mark.exhaustive
 def test_disruption_budget_holds_only_its_host(world, command):
     world.tenant.put(pod("db", node=world.hosts[1]))
     world.tenant.put(obj(DISRUPTION_BUDGET, "db", SHOP, spec={"selector": {"matchLabels": {"app": "db"}}}))
@@ -94,6 +98,7 @@ def test_disruption_budget_holds_only_its_host(world, command):
     assert (world.states(), world.workloads()) == ([OVER, MOVING, OVER, OVER], {"db"})
 
 
+@pytest.mark.exhaustive
 def test_names_keep_their_order_and_count_once(world, command):
     out = command.confirmed("hand-over", "dpu-host-2", "dpu-host-0", "dpu-host-2", code=0).out
     assert re.findall(r"Cordon and taint (\S+)\.", out) == ["dpu-host-2", "dpu-host-0"]
@@ -114,6 +119,7 @@ def test_all_warns_of_a_dpu_without_a_host(world, command):
     assert "dpu-3 has no tenant node." in command(*ALL, "--dry-run", code=0).err
 
 
+@pytest.mark.exhaustive
 def test_list_of_hosts_for_the_admission_policy_stays_complete(bare, command):
     bare.set_release("4.23.1")
     bare.prepare()
@@ -166,6 +172,7 @@ def clock(command, monkeypatch):
     command.max_idle = 30
 
 
+@pytest.mark.exhaustive
 def test_timeout_is_for_each_host(world, command, clock):
     command.confirmed("hand-over", "--all", "--timeout=15m", code=0)
     assert command.observations > 15
@@ -188,6 +195,7 @@ def test_degraded_host_holds_up_further_hosts(world, command):
     assert world.states() == [OVER, MOVING, OVER, None]
 
 
+@pytest.mark.exhaustive
 def test_host_that_is_not_served_holds_up_the_others(world, command):
     command.confirmed("hand-over", "dpu-host-2", code=0)
     world.break_dpu_pod("invalid encap IP", 2)
@@ -195,7 +203,7 @@ def test_host_that_is_not_served_holds_up_the_others(world, command):
     assert world.states() == [None, None, OVER, None]
 
 
-@pytest.mark.parametrize("writes", range(1, 20, 3))
+@pytest.mark.parametrize("writes", exhaustive_except(range(1, 20, 3), 10))
 def test_printed_command_resumes_after_an_interruption(world, command, writes):
     command.interrupt_after(writes)
     error = command.confirmed(*ALL, code=130).err
@@ -209,6 +217,7 @@ def test_printed_command_resumes_after_an_interruption(world, command, writes):
     assert world.tenant.writes == []
 
 
+@pytest.mark.exhaustive
 def test_printed_command_takes_back_the_unfinished_hosts(world, command):
     when(command, lambda: world.states().count(MOVING) == 2, command.press_ctrl_c)
     error = command.confirmed(*ALL, code=130).err
@@ -216,6 +225,7 @@ def test_printed_command_takes_back_the_unfinished_hosts(world, command):
     assert world.states() == [OVER, BACK, BACK, None]
 
 
+@pytest.mark.exhaustive
 def test_resumed_host_finishes_although_another_fails_its_checks(world, command):
     command.interrupt_after(2)
     command.confirmed(*ALL, code=130)
@@ -257,7 +267,7 @@ def screens(output):
     return shown
 
 
-@pytest.mark.parametrize(("columns", "rows"), [(100, 24), (30, 5)])
+@pytest.mark.parametrize(("columns", "rows"), [pytest.param(100, 24, marks=pytest.mark.exhaustive), (30, 5)])
 def test_terminal_shows_a_table_that_fits_and_leaves_the_results(world, command, monkeypatch, columns, rows):
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     for name, value in {"TERM": "xterm", "COLUMNS": columns, "LINES": rows}.items():
@@ -272,6 +282,7 @@ def test_terminal_shows_a_table_that_fits_and_leaves_the_results(world, command,
     assert sum("provides the network" in line for line in shown[-1]) == 4
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("size", [5, 17])
 def test_requests_grow_linearly(world, command, size):
     reads = Counter()

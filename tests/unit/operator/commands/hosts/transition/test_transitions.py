@@ -8,6 +8,7 @@ from dpu_operator.kube.errors import Unreachable
 from dpu_operator.model.kinds import DISRUPTION_BUDGET
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
+from tests.unit.operator.commands.matrix import exhaustive_except
 from tests.unit.operator.test_cli import CONFIG
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import workers
@@ -58,6 +59,7 @@ def test_host_has_the_bgp_label_while_it_uses_its_dpu(world, command):
     assert label() is None
 
 
+@pytest.mark.exhaustive
 def test_chassis_id_never_changes(world, command):
     seen = set()
     command.meanwhile = lambda: seen.add(world.annotations().get(workers.CHASSIS_ID))
@@ -66,7 +68,10 @@ def test_chassis_id_never_changes(world, command):
     assert seen == {workers.system_id(HOST)}
 
 
-@pytest.mark.parametrize(("release", "address"), [("4.20.3", '{"ipv4":"192.0.2.31/24"}'), ("4.21.0", None)])
+@pytest.mark.parametrize(
+    ("release", "address"),
+    [("4.20.3", '{"ipv4":"192.0.2.31/24"}'), pytest.param("4.21.0", None, marks=pytest.mark.exhaustive)],
+)
 def test_address_is_preset_only_for_the_old_webhook(world, command, release, address):
     world.set_release(release)
     command.hand_over()
@@ -90,8 +95,8 @@ def test_take_back_of_a_host_that_is_not_ready(served, command):
     served.assert_own_network()
 
 
-@pytest.mark.parametrize("writes", range(1, 6))
-@pytest.mark.parametrize("then", ["resume", "reverse"])
+@pytest.mark.parametrize("writes", exhaustive_except(range(1, 6), 3))
+@pytest.mark.parametrize("then", ["resume", pytest.param("reverse", marks=pytest.mark.exhaustive)])
 def test_interrupted_hand_over(world, command, writes, then):
     world.tenant.put(pod("web"))
     command.interrupt_after(writes)
@@ -102,7 +107,7 @@ def test_interrupted_hand_over(world, command, writes, then):
     (world.assert_served if then == "resume" else world.assert_own_network)()
 
 
-@pytest.mark.parametrize("writes", range(1, 5))
+@pytest.mark.parametrize("writes", exhaustive_except(range(1, 5), 1, 3, 4))
 @pytest.mark.parametrize("then", ["resume", "reverse"])
 def test_interrupted_take_back(served, command, writes, then):
     command.interrupt_after(writes)
@@ -113,6 +118,7 @@ def test_interrupted_take_back(served, command, writes, then):
     (served.assert_own_network if then == "resume" else served.assert_served)()
 
 
+@pytest.mark.exhaustive
 def test_host_with_a_pool_label_set_by_hand_is_still_drained(world, command):
     world.spec(HOST, unschedulable=True)
     world.label(HOST, **{workers.POOL_LABEL: ""})
@@ -129,7 +135,7 @@ def test_reversal_during_the_reboot(world, command):
     world.assert_own_network()
 
 
-@pytest.mark.parametrize("way", ["hand-over", "take-back"])
+@pytest.mark.parametrize("way", ["hand-over", pytest.param("take-back", marks=pytest.mark.exhaustive)])
 def test_finished_command_changes_nothing(served, command, way):
     command.confirmed(way, HOST, code=0)
     served.spec(HOST, unschedulable=True)
@@ -146,7 +152,7 @@ def test_administrators_cordon_outlasts_both_reboots(world, command):
     world.assert_own_network(cordoned=True)
 
 
-@pytest.mark.parametrize("cordoned_before", [False, True])
+@pytest.mark.parametrize("cordoned_before", [False, pytest.param(True, marks=pytest.mark.exhaustive)])
 def test_take_back_of_a_host_that_the_operator_has_drained(served, command, cordoned_before):
     served.spec(HOST, unschedulable=True)
     marks = {"drained-for": "tenant-1/cluster dpu-0", "cordoned-before": str(cordoned_before).lower()}
@@ -179,6 +185,7 @@ def test_newer_command_continues_if_the_older_one_finishes_first(served, command
     served.assert_own_network()
 
 
+@pytest.mark.exhaustive
 def test_max_unavailable_is_left_alone(world, command):
     world.set_pool("dpu-host", maxUnavailable=10)
     assert "up to date" in command.confirmed("prepare", code=0).out

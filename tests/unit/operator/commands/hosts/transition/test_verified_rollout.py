@@ -9,6 +9,7 @@ from dpu_operator.kube.user_errors import ClusterUnreachableError
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_shared.errors import UserError
 from tests.unit.operator.commands.hosts.transition.world import HOST
+from tests.unit.operator.commands.matrix import exhaustive_except
 
 ALL = ("hand-over", "--all")
 DEAD_NODE_PORT = [CheckLine(Check.NODE_PORT, CheckResult.FAILED, "Timed out.")]
@@ -16,13 +17,19 @@ DEAD_NODE_PORT = [CheckLine(Check.NODE_PORT, CheckResult.FAILED, "Timed out.")]
 
 @pytest.mark.parametrize(
     ("options", "count"),
-    [(ALL, 3), ((*ALL, "--no-verify"), 0), (("hand-over", HOST), 0), (("hand-over", HOST, "--verify"), 1)],
+    [
+        pytest.param(ALL, 3, marks=pytest.mark.exhaustive),
+        pytest.param((*ALL, "--no-verify"), 0, marks=pytest.mark.exhaustive),
+        (("hand-over", HOST), 0),
+        pytest.param(("hand-over", HOST, "--verify"), 1, marks=pytest.mark.exhaustive),
+    ],
 )
 def test_several_hosts_are_verified_by_default(world, command, options, count):
     command.confirmed(*options, code=0)
     assert command.verified == list(world.hosts[:count])
 
 
+@pytest.mark.exhaustive
 def test_verified_hosts_are_skipped_and_a_take_back_verifies_none(world, command):
     command.confirmed(*ALL, code=0)
     command.confirmed(*ALL, code=0)
@@ -41,6 +48,7 @@ def test_failed_host_stops_the_others_until_it_passes(world, command):
     assert command.verified == [HOST, HOST, *world.hosts]
 
 
+@pytest.mark.exhaustive
 def test_warning_is_shown_and_stops_nothing(world, command):
     command.traffic = lambda host: [CheckLine(Check.OFFLOAD, CheckResult.WARNING, "No flow is offloaded.")]
     assert f"{HOST}: Check offload: No flow is offloaded." in command.confirmed(*ALL, code=0).out
@@ -74,7 +82,7 @@ def test_verification_is_retried_after_an_outage(world, command):
     assert command.verified == [HOST, *world.hosts]
 
 
-@pytest.mark.parametrize("writes", range(1, 8))
+@pytest.mark.parametrize("writes", exhaustive_except(range(1, 8), 3))
 def test_no_interruption_skips_a_verification(world, command, writes):
     command.interrupt_after(writes)
     command.confirmed("hand-over", HOST, "--verify")
@@ -93,7 +101,14 @@ def test_host_is_cordoned_during_its_verification(world, command):
     world.assert_served()
 
 
-@pytest.mark.parametrize("remedy", ["repair", "accept", "take back"])
+@pytest.mark.parametrize(
+    "remedy",
+    [
+        pytest.param("repair", marks=pytest.mark.exhaustive),
+        "accept",
+        pytest.param("take back", marks=pytest.mark.exhaustive),
+    ],
+)
 def test_failed_host_stays_cordoned_and_is_listed(world, command, remedy):
     command.traffic = lambda host: DEAD_NODE_PORT
     command.hand_over("--verify", code=3)
@@ -121,7 +136,7 @@ def test_verification_that_cannot_run_fails_the_host(world, command):
     assert "VerificationFailed" in command("list").out
 
 
-@pytest.mark.parametrize("cordoned", [False, True])
+@pytest.mark.parametrize("cordoned", [False, pytest.param(True, marks=pytest.mark.exhaustive)])
 def test_host_that_0_2_0_left_unverified_is_cordoned_if_it_fails(served, command, cordoned):
     served.spec(HOST, unschedulable=cordoned)
     served.annotate(HOST, {"dpu.openshift.io/unverified": ""})

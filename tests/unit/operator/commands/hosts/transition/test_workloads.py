@@ -22,6 +22,7 @@ from dpu_operator.model.kinds import (
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj
 from tests.unit.operator.commands.hosts.transition.test_checks import findings
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
+from tests.unit.operator.commands.matrix import exhaustive_except
 from tools.lab.hosts.workers import NETWORK_LABEL
 
 ALL = ("hand-over", "--all")
@@ -183,7 +184,12 @@ def test_workload_at_risk_is_named(world, command, case):
     assert text in message
 
 
-@pytest.mark.parametrize("case", HARMLESS)
+@pytest.mark.parametrize(
+    "case",
+    exhaustive_except(
+        HARMLESS, "tight fit", "CronJob that had no node before", "read-only hostPath", "budget with slack"
+    ),
+)
 def test_workload_with_a_place_passes(world, command, case):
     HARMLESS[case](world)
     assert findings(command) == []
@@ -204,7 +210,10 @@ def test_budget_that_a_later_host_cannot_meet_is_named(world, command):
     assert "it needs 2 of 3 pods, and 2 would find no node" in command(*ALL, "--dry-run", code=0).out
 
 
-@pytest.mark.parametrize(("value", "code"), [("shop/Deployment/web", 0), ("all", 0), ("shop/deployment/db", 3)])
+@pytest.mark.parametrize(
+    ("value", "code"),
+    [pytest.param("shop/Deployment/web", 0, marks=pytest.mark.exhaustive), ("all", 0), ("shop/deployment/db", 3)],
+)
 def test_option_accepts_only_the_named_workloads(world, command, value, code):
     deploy(world, nodeSelector=HERE)
     outcome = command.hand_over("--allow-stranded", value, code=code)
@@ -242,6 +251,7 @@ def test_pods_of_the_first_host_have_no_served_host_yet(world, command, host, bl
     assert ("is down until" in out, "2 would find no node" in out) == (blocks, blocks)
 
 
+@pytest.mark.exhaustive
 def test_take_back_needs_another_served_host(world, command):
     command.confirmed("hand-over", *HOSTS[:2], code=0)
     deploy(world, **prepared())
@@ -249,12 +259,14 @@ def test_take_back_needs_another_served_host(world, command):
     assert "workload shop/deployment/web --undo`" in command.confirmed("take-back", "--all", code=3).err
 
 
+@pytest.mark.exhaustive
 def test_patch_without_the_node_selector_is_reported(world, command):
     command.confirmed("hand-over", *HOSTS[:2], code=0)
     deploy(world, **prepared() | {"nodeSelector": {}})
     assert f"may be scheduled to {HOST}, and get no network there" in command.take_back().out
 
 
+@pytest.mark.exhaustive
 def test_workload_that_is_down_does_not_block_a_take_back(world, command):
     command.hand_over()
     deploy(world, **prepared())
@@ -263,7 +275,7 @@ def test_workload_that_is_down_does_not_block_a_take_back(world, command):
     assert "Warning: shop/deployment/web" in command.take_back().out
 
 
-@pytest.mark.parametrize(("kind", "code"), [(DEPLOYMENT, 0), (CRON_JOB, 3)])
+@pytest.mark.parametrize(("kind", "code"), [pytest.param(DEPLOYMENT, 0, marks=pytest.mark.exhaustive), (CRON_JOB, 3)])
 def test_workload_without_pods_blocks_a_take_back_only_as_a_cron_job(world, command, kind, code):
     command.hand_over()
     world.tenant.put(workload(kind, **prepared()))
@@ -275,7 +287,7 @@ def leave_pending(world, *conditions):
     world.tenant.put(replica("web-new", "") | {"status": {"phase": "Pending", "conditions": list(conditions)}})
 
 
-@pytest.mark.parametrize("remedy", ["repair", "accept"])
+@pytest.mark.parametrize("remedy", ["repair", pytest.param("accept", marks=pytest.mark.exhaustive)])
 def test_pending_replacement_stops_the_rollout(world, command, monkeypatch, remedy):
     leave_pending(world, {"type": "PodScheduled", "status": "False", "message": "0/7 nodes are available"})
     assert "Waiting for shop/deployment/web to run again." in command.confirmed(*ALL, code=130).last_line
@@ -308,7 +320,7 @@ def test_image_pulls_and_other_workloads_stop_nothing(world, command):
 @pytest.mark.parametrize("status", [403, 429])
 @pytest.mark.parametrize(
     "kind",
-    [NETWORK_ATTACHMENT, NETWORK_CONFIG_POLICY, VOLUME, REPLICA_SET, DISRUPTION_BUDGET],
+    exhaustive_except([NETWORK_ATTACHMENT, NETWORK_CONFIG_POLICY, VOLUME, REPLICA_SET, DISRUPTION_BUDGET], REPLICA_SET),
     ids=lambda kind: kind.kind,
 )
 def test_check_without_its_input_fails(world, command, kind, status):
@@ -325,6 +337,7 @@ def test_check_without_the_hosts_own_objects_is_not_ok(world, command, name, res
     assert [result for result, _ in findings(command)] == results
 
 
+@pytest.mark.exhaustive
 def test_take_back_goes_on_without_the_input(world, command):
     command.hand_over()
     world.tenant.refuse = lambda _, ref: ApiError(403, "Forbidden", "no") if ref.kind == VOLUME else None
