@@ -417,7 +417,14 @@ def process(*arguments):
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment)
 
 
-@pytest.mark.parametrize("arguments", [("render",), ("--help",), ("render", "--help")])
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        pytest.param(("render",), marks=pytest.mark.exhaustive),
+        ("--help",),
+        pytest.param(("render", "--help"), marks=pytest.mark.exhaustive),
+    ],
+)
 def test_closed_pipe_is_not_an_error(arguments):
     """`dpu-operator render | head -1`: the pipe may be closed before anything was written."""
     child = process(*arguments)

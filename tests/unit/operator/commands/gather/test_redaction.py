@@ -242,6 +242,7 @@ def test_each_string_in_a_list_of_secrets_is_redacted():
         assert json.loads(REDACTION.text(json.dumps(data, indent=indent))) == expected
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("before", "piece"),
     [

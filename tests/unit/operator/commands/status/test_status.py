@@ -6,6 +6,7 @@ import copy
 import datetime as dt
 import json
 import re
+from functools import cache
 
 import pytest
 
@@ -30,6 +31,7 @@ from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_shared import node_report
 from dpu_shared.errors import UserError
+from tests.unit.operator.commands.hosts.clusters import copy_of
 from tests.unit.operator.plan.partial.simulation import merged
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import TIMEOUT, kubeconfig, kubeconfig_secret, tenant_objects
@@ -71,6 +73,11 @@ def renamed(obj, space):
     return json.loads(text.replace("node-role.kubernetes.io/dpu", f"node-role.kubernetes.io/{space}"))
 
 
+@cache
+def example_tenant_server():
+    return ApiServer(tenant_objects())
+
+
 class Clusters:
     """The infra cluster and three tenants, all healthy."""
 
@@ -92,7 +99,7 @@ class Clusters:
             secret = kubeconfig_secret(kubeconfig(f"https://{space}.example:6443"))
             secret["metadata"]["namespace"] = space
             self.infra.put(secret)
-            self.tenants[f"{space}.example:6443"] = ApiServer(tenant_objects())
+            self.tenants[f"{space}.example:6443"] = copy_of(example_tenant_server())
         monkeypatch.setattr(status, "infra_access", lambda *_: None)
         monkeypatch.setattr(status, "Cluster", lambda _: self.infra)
         monkeypatch.setattr(fleet, "Cluster", lambda access, **_: self.tenants[access.host])

@@ -3,13 +3,16 @@
 import asyncio
 import signal
 from dataclasses import dataclass
+from functools import cache
 
 import pytest
 
+from dpu_operator.commands.common import access as kubeconfigs
 from dpu_operator.commands.common import resource
 from dpu_operator.commands.hosts import hosts
 from dpu_operator.hosts import host_readiness, observer, rollout
 from dpu_operator.hosts.observe import POOLS
+from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.observe.watches import dpu_permissions
 from tests.unit.operator.commands.hosts.transition.world import HOST, bare_world, prepared_world
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
@@ -110,6 +113,16 @@ class Command:
             self.press_ctrl_c()
 
 
+@cache
+def _cached_access(paths, context):
+    return admin_access(paths, context)
+
+
+def _load_access(paths, context, **options):
+    """Load the two kubeconfigs of the `command` fixture only once. They are the same in every test."""
+    return _cached_access(paths, context) if paths in ("infra", "tenant") else admin_access(paths, context, **options)
+
+
 @pytest.fixture
 def size():
     return 3
@@ -158,6 +171,7 @@ def command(bare, capsys, monkeypatch, tmp_path):
         (tmp_path / name).write_text(with_cluster(server=f"https://api.{name}.example:6443"), encoding="utf-8")
     for module in (hosts, observer, resource, host_readiness, dpu_permissions):
         monkeypatch.setattr(module, "Cluster", connect)
+    monkeypatch.setattr(kubeconfigs, "admin_access", _load_access)
     monkeypatch.setattr(rollout, "FIRST_INTERVAL", 0.0)
     monkeypatch.chdir(tmp_path)
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores it

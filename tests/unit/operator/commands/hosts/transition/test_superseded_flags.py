@@ -11,7 +11,7 @@ from dpu_operator.commands.hosts import workload_patch
 from dpu_operator.hosts.plan.virtual_functions import TOLERATION
 from dpu_operator.model.kinds import DEPLOYMENT
 from tests.unit.operator.commands.hosts.clusters import obj
-from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
+from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod, prepared_world
 from tests.unit.operator.test_cli import CONFIG
 
 CLUSTERS = ("-f", CONFIG, "--kubeconfig", "tenant", "--infra", "infra")
@@ -24,16 +24,16 @@ def unprepared(_world, _command):
 
 
 def prepared(world, _command):
-    world.prepare()
+    world.restore(prepared_world(len(world.hosts)))
 
 
-def blocked(world, _command):
-    world.prepare()
+def blocked(world, command):
+    prepared(world, command)
     world.tenant.put(pod("alone", owner=None))
 
 
-def served(world, command):
-    world.prepare()
+def handed_over(world, command):
+    prepared(world, command)
     command.hand_over()
 
 
@@ -61,7 +61,7 @@ def run_and_undo(world, command, *words):
         (prepared, f"--hand-over --all --dry-run {MOVE_OPTIONS}", f"hand-over --all --dry-run {MOVE_OPTIONS}", 0),
         (prepared, f"--hand-over dpu-host-2 --hand-over {HOST} --dry-run", f"hand-over dpu-host-2 {HOST} --dry-run", 0),
         (blocked, f"--hand-over {HOST}", f"hand-over {HOST} --yes", 3),
-        (served, f"--take-back {HOST} -o json", f"take-back {HOST} --yes -o json", 0),
+        (handed_over, f"--take-back {HOST} -o json", f"take-back {HOST} --yes -o json", 0),
     ],
 )  # fmt: skip
 def test_flag_has_the_effect_and_output_of_its_verb(bare, command, arrange, flags, verb, code):  # noqa: PLR0917 - two are fixtures

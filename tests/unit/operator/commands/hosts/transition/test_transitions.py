@@ -1,5 +1,7 @@
 """A host is handed over and taken back, whatever interrupts the command."""
 
+from itertools import product
+
 import pytest
 
 from dpu_operator.hosts.plan.changes import changes
@@ -107,8 +109,10 @@ def test_interrupted_hand_over(world, command, writes, then):
     (world.assert_served if then == "resume" else world.assert_own_network)()
 
 
-@pytest.mark.parametrize("writes", exhaustive_except(range(1, 5), 1, 3, 4))
-@pytest.mark.parametrize("then", ["resume", "reverse"])
+@pytest.mark.parametrize(
+    ("then", "writes"),
+    exhaustive_except(product(["resume", "reverse"], range(1, 5)), ("resume", 3), ("resume", 4), ("reverse", 1)),
+)
 def test_interrupted_take_back(served, command, writes, then):
     command.interrupt_after(writes)
     command.take_back(code=130)

@@ -226,6 +226,7 @@ def test_workload_that_appears_during_the_rollout_stops_it(world, command):
     assert world.states() == ["HandedOver", None, None]
 
 
+@pytest.mark.exhaustive
 def test_label_of_the_namespace_decides_about_replacements(world, command):
     world.set_release("4.23.1")
     world.prepare()
