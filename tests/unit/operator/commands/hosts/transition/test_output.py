@@ -16,7 +16,6 @@ from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, pod
 from tests.unit.operator.test_cli import CONFIG, is_error_with_hint
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import workers
-from tools.lab.kubelets import kubelet
 
 
 def test_dry_run_shows_checks_and_steps(world, command):
@@ -64,8 +63,7 @@ def test_wait_quotes_the_machine_config_daemon(world, command):
     assert "Node dpu-host-0 is Degraded: no space left." in command.waits("hand-over")
 
 
-def test_wait_names_terminating_pods(world, command, monkeypatch):
-    monkeypatch.setattr(kubelet, "finish_terminations", lambda _: None)
+def test_wait_names_terminating_pods(world, command):
     stuck = pod("db")
     stuck["metadata"]["finalizers"] = ["example.com/backup"]
     world.tenant.put(stuck)
