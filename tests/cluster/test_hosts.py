@@ -1,4 +1,4 @@
-"""`dpu-operator hosts` on two real control planes: its output works with kubectl, and `--apply` is idempotent."""
+"""`dpu-operator hosts` on two real control planes: its output works with kubectl, and `prepare` is idempotent."""
 
 import re
 import subprocess
@@ -36,9 +36,9 @@ def hosts(idle, tenant, tmp_path, capsys):
     (tmp_path / "config.yaml").write_text(yaml.safe_dump(config()))
     infra, own = idle.lab.infra.admin_kubeconfig, idle.lab.tenant.admin_kubeconfig
 
-    def run(*options):
-        files = ("-f", str(tmp_path / "config.yaml"), "--kubeconfig", str(own), "--infra", str(infra))
-        code = cli.main(["hosts", *files, *options])
+    def run(verb, *options):
+        files = ("-f", str(tmp_path / "config.yaml"), f"--tenant-kubeconfig={own}", f"--infra-kubeconfig={infra}")
+        code = cli.main(["hosts", verb, *files, *options, *([] if verb == "list" else ["--yes"])])
         out, err = capsys.readouterr()
         return code, out + err if code else out
 
@@ -50,14 +50,14 @@ def writes(stage):
     return stage.lab.tenant.audit_log.read_text().count("fieldManager=dpu-operator-hosts")
 
 
-def test_apply_is_idempotent_and_repairs_drift(idle, hosts, tenant):
-    code, printed = hosts("--ip-forwarding")
+def test_prepare_is_idempotent_and_repairs_drift(idle, hosts, tenant):
+    code, printed = hosts("prepare", "--print=yaml", "--ip-forwarding")
     objects = [each for each in yaml.safe_load_all(printed) if each]
     assert code == 0
-    code, output = hosts("--apply", "--ip-forwarding")
+    code, output = hosts("prepare", "--ip-forwarding")
     assert (code, output.count("  creates ")) == (0, 6), output
     before = writes(idle)
-    assert hosts("--apply", "--ip-forwarding")[1].endswith(f"has all {len(objects)} objects up to date.\n")
+    assert hosts("prepare", "--ip-forwarding")[1].endswith(f"has all {len(objects)} objects up to date.\n")
     assert writes(idle) == before > 0
 
     network = tenant.get("operator.openshift.io/v1/Network", "cluster")
@@ -69,18 +69,18 @@ def test_apply_is_idempotent_and_repairs_drift(idle, hosts, tenant):
     tenant.patch(
         mco.POOL, "dpu-host", {"spec": {"maxUnavailable": 3, "nodeSelector": {"matchLabels": {POOL_LABEL: "x"}}}}
     )
-    assert "  changes MachineConfigPool dpu-host: spec.nodeSelector" in hosts("--apply")[1]
+    assert "  changes MachineConfigPool dpu-host: spec.nodeSelector" in hosts("prepare")[1]
     spec = tenant.get(mco.POOL, "dpu-host")["spec"]
     assert (spec["maxUnavailable"], spec["nodeSelector"]) == (3, {"matchLabels": {POOL_LABEL: ""}})
 
 
-def test_printed_manifests_match_apply(idle, hosts, tenant):
-    code, printed = hosts()
+def test_printed_manifests_match_prepare(idle, hosts, tenant):
+    code, printed = hosts("prepare", "--print=yaml")
     assert code == 0
     kubectl = [binaries.path("kubectl"), "--kubeconfig", str(idle.lab.tenant.admin_kubeconfig)]
     done = subprocess.run([*kubectl, "apply", "-f", "-"], input=printed, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
-    assert "objects up to date" in hosts("--apply")[1]
+    assert "objects up to date" in hosts("prepare")[1]
     assert "network.operator.openshift.io/dpu-host" not in tenant.get("v1/Node", HOSTS[0])["metadata"]["labels"]
 
 
@@ -121,16 +121,16 @@ def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant, tmp_path):
     for each in DPUS[1:]:
         report(stage, each)
     stage.wait_condition("HostsConfigured", "False", reason="WaitingForHandOver")
-    assert hosts("--apply")[0] == 0
+    assert hosts("prepare")[0] == 0
 
     stage.lab.credentials.install(nodes=HOSTS[1:])
-    code, output = hosts("--hand-over", host)
+    code, output = hosts("hand-over", host)
     assert (code, f"may not impersonate system:node:{host}" in output) == (3, True), output
     stage.lab.credentials.install()
 
     with ThreadPoolExecutor() as background:
         agent = background.submit(apply_change_when_permitted, stage, dpu, host)
-        code, output = hosts("--hand-over", host, "--timeout=2m")
+        code, output = hosts("hand-over", host, "--timeout=2m")
     assert (code, output.splitlines()[-1]) == (0, f"{dpu} provides the network of {host}."), output
     agent.result()
     assert output.count("Warning") == 1
@@ -141,23 +141,23 @@ def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant, tmp_path):
 
     for pool in ("dpu-host", "worker"):
         tenant.patch(mco.POOL, pool, {"spec": {"maxUnavailable": 2}})
-    code, output = hosts("--hand-over", "--all", "--no-verify", "--max-unavailable=2", "--timeout=2m")
+    code, output = hosts("hand-over", "--all", "--no-verify", "--max-unavailable=2", "--timeout=2m")
     assert (code, output.splitlines()[-1]) == (0, "3 of 3 hosts done."), output
     stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "Ready without a second reboot of any DPU")
-    assert hosts("--list")[1].count("  Served") == len(HOSTS)
-    assert "The tenant rejected the selector" in hosts("--take-back", "--selector=a b")[1]
-    assert hosts("--remove")[0] == 3
+    assert hosts("list")[1].count("  Served") == len(HOSTS)
+    assert "The tenant rejected the selector" in hosts("take-back", "--selector=a b")[1]
+    assert hosts("remove")[0] == 3
     assert_gather_saves_the_hosts_objects(stage.lab, tmp_path / "case")
 
     stage.process.terminate()
-    code, output = hosts("--take-back", f"--selector={POOL_LABEL}", "--max-unavailable=2", "--timeout=2m")
+    code, output = hosts("take-back", f"--selector={POOL_LABEL}", "--max-unavailable=2", "--timeout=2m")
     assert code == 0, output
     events = re.findall(r"(?m)^(\S+): (Cordon and taint|Uncordon)", output)
     assert events[:4] == [(host, START), (host, "Uncordon"), (HOSTS[1], START), (HOSTS[2], START)], output
     for each in HOSTS:
         assert tenant.get("v1/Node", each)["metadata"]["labels"].keys().isdisjoint({NETWORK_LABEL, POOL_LABEL})
-    code, output = hosts("--hand-over", HOSTS[1])
+    code, output = hosts("hand-over", HOSTS[1])
     assert (code, "No operator runs" in output) == (3, True), output
-    assert hosts("--remove")[0] == 0
+    assert hosts("remove")[0] == 0
     assert tenant.find(mco.POOL, "dpu-host") is None
-    assert "nothing to remove" in hosts("--remove")[1]
+    assert "nothing to remove" in hosts("remove")[1]

@@ -121,9 +121,9 @@ def test_hand_over_is_silent_and_reads_like_no_failure(idle, hosts, tmp_path, ca
         codes = cli.main(["status", kubeconfig]), cli.main(["explain", HOST, kubeconfig])
         waiting = "".join(capsys.readouterr())
         assert (codes, FAILURE.findall(waiting)) == ((0, 0), []), waiting
-        assert hosts("--apply")[0] == 0
+        assert hosts("prepare")[0] == 0
         agent = background.submit(apply_change_when_permitted, stage, DPU, HOST)
-        code, output = hosts("--hand-over", HOST, "--timeout=2m")
+        code, output = hosts("hand-over", HOST, "--timeout=2m")
         agent.result()
         assert (code, FAILURE.findall(output)) == (0, []), output
     print(waiting, output)

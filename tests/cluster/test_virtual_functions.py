@@ -1,6 +1,5 @@
 """The admission policy that adds a virtual function to pods, tested with many pod shapes on a real API server."""
 
-import json
 import shlex
 import subprocess
 
@@ -119,21 +118,23 @@ def test_pod_of_a_primary_network_gets_two_vfs(admin):
     assert_ready_for_primary_network(admitted(admin, BLUE))
 
 
-def test_printed_command_follows_the_primary_network(admin, running_lab, capsys):
+def workload(lab, name, *options):
+    return cli.main(
+        ["hosts", "workload", name, "--yes", f"--tenant-kubeconfig={lab.tenant.admin_kubeconfig}", *options]
+    )
+
+
+def test_workload_follows_the_primary_network(admin, running_lab):
     template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}
     spec = {"selector": {"matchLabels": {"app": "web"}}, "template": template}
     admin.apply(
         {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "namespace": BLUE}, "spec": spec}
     )
-    config = str(running_lab.tenant.admin_kubeconfig)
     try:
-        assert (
-            cli.main(["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", f"{BLUE}/deployment/web"])
-            == 0
-        )
+        assert workload(running_lab, f"{BLUE}/deployment/web") == 0
+        assert_ready_for_primary_network(admin.get("apps/v1/Deployment", "web", BLUE)["spec"]["template"])
     finally:
         admin.delete("apps/v1/Deployment", "web", BLUE)
-    assert_ready_for_primary_network(json.loads(shlex.split(capsys.readouterr().out)[-1])["spec"]["template"])
 
 
 def test_pods_that_opt_out_are_not_mutated(admin):
@@ -172,7 +173,8 @@ def test_missing_host_list_affects_only_daemon_sets(admin):
 
 
 @pytest.mark.parametrize(("kind", "api_kind"), [("deployment", "apps/v1/Deployment"), ("cronjob", "batch/v1/CronJob")])
-def test_printed_commands_add_and_remove_a_vf(admin, running_lab, capsys, kind, api_kind):
+@pytest.mark.parametrize("way", ["verb", "printed by the superseded flag"])
+def test_workload_gets_and_loses_a_vf(admin, running_lab, capsys, *, kind, api_kind, way):
     template = {
         "spec": {"containers": [{"name": "log", "image": "log"}, {"name": "web", "image": "web"}], "tolerations": [GPU]}
     }
@@ -191,30 +193,31 @@ def test_printed_commands_add_and_remove_a_vf(admin, running_lab, capsys, kind, 
         }
     )
     try:
-        config = str(running_lab.tenant.admin_kubeconfig)
-        options = ["-f", "unused.yaml", "--kubeconfig", config, "--workload", f"{OTHER}/{kind}/web"]
 
-        def run_printed_command(*more):
-            assert cli.main(["hosts", *options, *more]) == 0
-            command = shlex.split(capsys.readouterr().out)
-            subprocess.run([binaries.path("kubectl"), *command[1:]], check=True, capture_output=True)
+        def patched(*options):
+            if way == "verb":
+                assert workload(running_lab, f"{OTHER}/{kind}/web", *options) == 0
+            else:
+                flags = ["-f", "unused.yaml", f"--kubeconfig={running_lab.tenant.admin_kubeconfig}", *options]
+                assert cli.main(["hosts", *flags, "--workload", f"{OTHER}/{kind}/web"]) == 0
+                command = shlex.split(capsys.readouterr().out)
+                subprocess.run([binaries.path("kubectl"), *command[1:]], check=True, capture_output=True)
             return admin.get(api_kind, "web", OTHER)["spec"]
 
         original = admin.get(api_kind, "web", OTHER)["spec"]
-        found = run_printed_command()
+        found = patched()
         template = found["jobTemplate"]["spec"]["template"] if kind == "cronjob" else found["template"]
         assert has_function(template)
         assert [each["name"] for each in template["spec"]["containers"]] == ["log", "web"]
         assert template["spec"]["nodeSelector"] == dict([SERVED])
         assert GPU in template["spec"]["tolerations"]
-        assert run_printed_command("--undo") == original
+        assert patched("--undo") == original
     finally:
         admin.delete(api_kind, "web", OTHER)
 
 
 def test_missing_workload_is_reported(running_lab, capsys):
-    config = str(running_lab.tenant.admin_kubeconfig)
-    assert cli.main(["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", "shop/deployment/none"]) == 1
+    assert workload(running_lab, "shop/deployment/none") == 1
     assert "has no Deployment shop/none.\nWrite it as <namespace>/<kind>/<name>" in capsys.readouterr().err
 
 
@@ -226,14 +229,12 @@ def test_pod_network_daemon_set_needs_the_policy(admin, running_lab, capsys):
     admin.apply(
         {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "logs", "namespace": OTHER}, "spec": spec}
     )
-    config = str(running_lab.tenant.admin_kubeconfig)
-    command = ["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", f"{OTHER}/daemonset/logs"]
-    assert cli.main(command) == 0
+    assert workload(running_lab, f"{OTHER}/daemonset/logs", "--dry-run") == 0
     assert "podvf" not in capsys.readouterr().out
     policy = virtual_functions.policies(SERVED)[2]
     admin.delete(f"{policy['apiVersion']}/{policy['kind']}", name_of(policy))
     try:
-        assert cli.main(command) == 1
+        assert workload(running_lab, f"{OTHER}/daemonset/logs", "--dry-run") == 1
         assert "can't run on hosts" in capsys.readouterr().err
     finally:
         admin.apply(policy)

@@ -49,8 +49,8 @@ def tunnels_to_host(site):
 def test_traffic_survives_hand_over_and_take_back(site):
     site.check_traffic("before the hand-over")
 
-    site.cluster.hosts("--apply")
-    site.cluster.hosts("--hand-over", HOST, "--timeout=3m")
+    site.cluster.hosts("prepare")
+    site.cluster.hosts("hand-over", HOST, "--timeout=3m")
     site.check_traffic("after the hand-over")
     assert tunnels_to_host(site) == {site.host.system_id: KUBELET_IP}
 
@@ -69,7 +69,7 @@ def test_traffic_survives_hand_over_and_take_back(site):
     site.wait(lambda: site.host.is_ready(DPU_HOST), "the host's restarted ovnkube")
     site.check_traffic("after a restart of the host's ovnkube")
 
-    site.cluster.hosts("--take-back", HOST, "--timeout=3m")
+    site.cluster.hosts("take-back", HOST, "--timeout=3m")
     site.check_traffic("after the take-back")
     assert tunnels_to_host(site) == {site.host.system_id: site.host.address}
     assert site.dpu.switch.vsctl("get", "Open_vSwitch", ".", "external_ids:system-id").strip('"') == SYSTEM_ID
@@ -79,8 +79,8 @@ def test_traffic_survives_hand_over_and_take_back(site):
 @pytest.mark.timeout(3 * tokens.TEN_MINUTES)
 def test_traffic_survives_token_renewals(site):
     stage = site.cluster.stage
-    site.cluster.hosts("--apply")
-    site.cluster.hosts("--hand-over", HOST, "--timeout=3m")
+    site.cluster.hosts("prepare")
+    site.cluster.hosts("hand-over", HOST, "--timeout=3m")
     site.check_traffic("after the hand-over")
 
     def renew_under_traffic(old, until, when):

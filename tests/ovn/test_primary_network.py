@@ -33,8 +33,8 @@ def site(tmp_path_factory):
     if not ovnkube.has_primary_networks:
         pytest.skip("this ovnkube is older than that of release 4.23")
     with Site(folder, ovnkube) as running:
-        running.cluster.hosts("--apply", "--primary-networks=1")
-        running.cluster.hosts("--hand-over", HOST, "--timeout=10m")
+        running.cluster.hosts("prepare", "--primary-networks=1")
+        running.cluster.hosts("hand-over", HOST, "--timeout=10m")
         running.check_traffic("after the hand-over")
         create_network(running)
         running.create_pod(FOR_HOSTS, HOST, FOR_HOSTS)

@@ -48,8 +48,8 @@ def test_silent_failures_are_found(site):
     resolver = site.worker.sandbox(ON_WORKER)
     site.host.name_server = site.worker.name_server = resolver.address
     with name_server(resolver.pid, lambda name: cluster_ip(site, name)):
-        site.cluster.hosts("--apply")
-        assert "with real traffic" in site.cluster.hosts("--hand-over", HOST, "--verify", "--timeout=5m")
+        site.cluster.hosts("prepare")
+        assert "with real traffic" in site.cluster.hosts("hand-over", HOST, "--verify", "--timeout=5m")
         wait_for_cleanup(site)
         flows_are_counted(site)
         default_deny(site)

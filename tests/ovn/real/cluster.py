@@ -116,17 +116,23 @@ class Cluster:
             *self.ovnkube.if_supported("--enable-interconnect"), *flags,
         )  # fmt: skip
 
-    def hosts(self, *options):
-        """Run `dpu-operator hosts`, assert that it succeeds, and return what it prints."""
-        done = self.run("hosts", *options)
+    def hosts(self, verb, *options):
+        """Run a verb of `dpu-operator hosts`, assert that it succeeds, and return what it prints."""
+        done = self.run("hosts", verb, *options, "--yes")
         assert done.returncode == 0
         return done.stdout
 
-    def run(self, verb, *options):
+    def run(self, *words):
         """Run a command of `dpu-operator` as the administrator of both clusters."""
-        files = ("-f", self._config_file, "--kubeconfig", self.lab.tenant.admin_kubeconfig)
-        command = [sys.executable, "-m", "dpu_operator.cli", verb, *files, "--infra", self.lab.infra.admin_kubeconfig]
-        done = subprocess.run([*command, *options], input="", capture_output=True, text=True, check=False)
+        tenant, infra = self.lab.tenant.admin_kubeconfig, self.lab.infra.admin_kubeconfig
+        files = ("-f", self._config_file, f"--tenant-kubeconfig={tenant}", f"--infra-kubeconfig={infra}")
+        done = subprocess.run(
+            [sys.executable, "-m", "dpu_operator.cli", *words, *files],
+            input="",
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         print(done.stdout, done.stderr, sep="", end="")
         return done
 

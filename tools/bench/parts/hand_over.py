@@ -135,9 +135,7 @@ def _measure(size: int, reboot_seconds: float) -> Raw:
             _prepare(environment, size, reboot_seconds)
             say(f"hand-over: {size} hosts are prepared")
             trails, since = environment.trails(), time.time()
-            _hosts(
-                environment, "--hand-over", "--all", "--no-verify", f"--max-unavailable={AT_A_TIME}", "--timeout=10m"
-            )
+            _hosts(environment, "hand-over", "--all", "--no-verify", f"--max-unavailable={AT_A_TIME}", "--timeout=10m")
             until = time.time()
         finally:
             heartbeats.stop()
@@ -168,7 +166,7 @@ def _add_dpus_and_hosts(environment: Environment, size: int) -> list[str]:
 def _prepare(environment: Environment, size: int, reboot_seconds: float) -> None:
     """Do what docs/hosts.md asks for before a hand-over of many hosts."""
     tenant = environment.tenant.admin
-    _hosts(environment, "--apply")
+    _hosts(environment, "prepare")
     tenant.patch(mco.POOL, HOSTS_POOL, {"spec": {"maxUnavailable": AT_A_TIME}})
 
     def offer_functions() -> bool:
@@ -186,10 +184,10 @@ def _hosts(environment: Environment, *options: str) -> None:
     """Run `dpu-operator hosts` as the administrator of both clusters."""
     files = {
         "--filename": yaml.safe_dump(config(TENANT, RESOURCE)),
-        "--kubeconfig": environment.tenant.access(USER, ("system:masters",), direct=True).kubeconfig(),
-        "--infra": environment.infra.access(USER, ("system:masters",), direct=True).kubeconfig(),
+        "--tenant-kubeconfig": environment.tenant.access(USER, ("system:masters",), direct=True).kubeconfig(),
+        "--infra-kubeconfig": environment.infra.access(USER, ("system:masters",), direct=True).kubeconfig(),
     }
-    command = [sys.executable, "-m", "dpu_operator.cli", "hosts", *options]
+    command = [sys.executable, "-m", "dpu_operator.cli", "hosts", *options, "--yes"]
     for option, content in files.items():
         path = environment.folder / option.removeprefix("--")
         path.write_text(content)
