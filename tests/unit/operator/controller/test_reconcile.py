@@ -431,9 +431,21 @@ async def test_old_state_is_kept_while_new_server_is_silent(monkeypatch):
         assert stage.condition("NodesMapped") == ("True", "Mapped")
 
 
-@pytest.mark.parametrize(
+UNUSABLE_KUBECONFIGS = pytest.mark.parametrize(
     ("text", "reason"), [("garbage", "KubeconfigRefused"), (None, "SecretNotFound")], ids=["refused", "deleted"]
 )
+
+
+async def break_kubeconfig(stage, text, reason):
+    """Replace the kubeconfig with `text`, or delete its Secret, and wait until the status reports `reason`."""
+    if text is None:
+        stage.infra.remove(secret("tenant-kubeconfig"))
+    else:
+        stage.replace_kubeconfig(text)
+    await stage.until(lambda: stage.condition("TenantCredentialsValid") == ("False", reason))
+
+
+@UNUSABLE_KUBECONFIGS
 async def test_unusable_kubeconfig_is_reported_and_copies_stay(monkeypatch, text, reason):
     async with opened(monkeypatch) as stage:
         await stage.start()
@@ -441,17 +453,31 @@ async def test_unusable_kubeconfig_is_reported_and_copies_stay(monkeypatch, text
         there = {
             ref: obj for ref, obj in stage.infra.objects.items() if ref.kind.plural in ("configmaps", "daemonsets")
         }
-        if text is None:
-            stage.infra.remove(secret("tenant-kubeconfig"))
-        else:
-            stage.replace_kubeconfig(text)
-        await stage.until(lambda: stage.condition("TenantCredentialsValid") == ("False", reason))
+        await break_kubeconfig(stage, text, reason)
         assert stage.condition("TenantClusterApiServerUnreachable") == ("Unknown", "NoCredential")
         assert stage.condition("NodesMapped") == ("True", "Mapped")
         await stage.quiet(0.05)
         assert {ref: stage.infra.objects[ref] for ref in there} == there
+
+
+@UNUSABLE_KUBECONFIGS
+async def test_deleted_copy_is_restored_without_a_usable_kubeconfig(monkeypatch, text, reason):
+    async with opened(monkeypatch) as stage:
+        await stage.start()
+        await stage.settled()
+        data = stage.infra.objects[COPY]["data"]
+        await break_kubeconfig(stage, text, reason)
         stage.infra.remove(COPY)
         await stage.until(lambda: COPY in stage.infra.objects)
+        assert stage.infra.objects[COPY]["data"] == data
+
+
+@UNUSABLE_KUBECONFIGS
+async def test_sync_resumes_after_the_kubeconfig_is_repaired(monkeypatch, text, reason):
+    async with opened(monkeypatch) as stage:
+        await stage.start()
+        await stage.settled()
+        await break_kubeconfig(stage, text, reason)
         stage.replace_kubeconfig(kubeconfig(token="a-new-one"))
         await stage.until(lambda: stage.condition("TenantCredentialsValid") == ("True", "Valid"))
         await stage.until(lambda: stage.condition("TenantObjectsSynced") == ("True", "Synced"))
