@@ -58,9 +58,14 @@ def refused(call):
     return caught.value
 
 
-def test_kernel_devlink_can_be_constructed():
+def test_each_request_opens_its_own_socket(boot):
+    """An abandoned call keeps its socket, so calls cannot share one."""
+    kernel = boot([])
     part = KernelDevlink()
-    assert part is not None
+    assert kernel.sockets == []
+    part.set_switchdev(PF0)
+    part.set_switchdev(PF0)
+    assert len(kernel.sockets) == 2
 
 
 def test_mode_change_is_encoded_as_the_kernel_expects(boot):

@@ -1,10 +1,12 @@
 """Tests links, addresses and routes against the real kernel. Each scenario has its own network namespace."""
 
+import errno
 import functools
 import json
 import os
 import subprocess
 import sys
+from unittest.mock import Mock
 
 import pytest
 
@@ -187,9 +189,12 @@ def results():
     return json.loads(done.stdout)
 
 
-def test_kernel_links_can_be_constructed():
-    part = KernelLinks()
-    assert part is not None
+def test_socket_failure_is_reported_by_the_query(monkeypatch):
+    """The constructor must not fail, or the agent could not start and report the problem."""
+    monkeypatch.setattr("dpu_agent.dpu.netlink.links.IPRoute", Mock(side_effect=OSError(errno.EMFILE, "Too many")))
+    links = KernelLinks()
+    with pytest.raises(MachineError, match="The network interfaces cannot be listed"):
+        links.carrying()
 
 
 @pytest.mark.parametrize("name", CARRYING)

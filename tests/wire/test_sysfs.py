@@ -77,9 +77,12 @@ def tree(tmp_path):
     return Tree(tmp_path)
 
 
-def test_machine_sysfs_can_be_constructed(tree):
-    part = tree.sysfs
-    assert part is not None
+def test_function_that_appears_later_is_found(tree):
+    """The agent keeps one instance, which it may create before the driver has loaded."""
+    sysfs = tree.sysfs
+    assert sysfs.functions() == ()
+    tree.function("0000:03:00.0", "a2d6")
+    assert sysfs.functions() == (("0000:03:00.0", "a2d6", "mlx5_core"),)
 
 
 def test_empty_machine_gives_empty_results(tree):

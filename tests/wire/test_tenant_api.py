@@ -218,7 +218,10 @@ async def test_newest_pods_kubeconfig_is_used(server, root):
     server.on_list.append(version)
     old = mounted(root, "old", "tenant-kubeconfig", config="of a pod that is going")
     os.utime(old, (1, 1))
-    assert await probe_tenant(root) is not None
+    found = await probe_tenant(root)
+    assert found is not None
+    assert found.problem == ""
+    assert [request.path for request in server.requests] == ["/version"]
 
 
 async def test_check_is_retried_quickly_only_after_a_failure(server, root):

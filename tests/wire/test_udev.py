@@ -65,9 +65,11 @@ def machine(tmp_path):
     return MachineFiles(tmp_path)
 
 
-def test_udev_and_systemd_can_be_constructed(machine):
-    parts = (machine.udev, Systemd(machine.runner()))
-    assert all(parts)
+def test_constructors_run_no_command_and_write_no_file(machine):
+    MachineUdev(machine.paths, machine.runner())
+    Systemd(machine.runner())
+    assert machine.called == []
+    assert [*machine.paths.root.iterdir(), *machine.paths.run.iterdir()] == []
 
 
 def test_machine_config_ships_identical_rules():

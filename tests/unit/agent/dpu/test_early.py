@@ -37,6 +37,8 @@ def test_invalid_result_file_means_unfinished(tmp_path, text):
 def test_unwritable_result_file_is_ignored(tmp_path):
     (tmp_path / "dpu-agent").write_text("a file where the folder should be")
     early.finish([FAILED], NOTHING, tmp_path)
+    assert (tmp_path / "dpu-agent").read_text() == "a file where the folder should be"
+    assert early.read(tmp_path) == EarlyStage(ended=False)
 
 
 def booted(stage):

@@ -115,13 +115,9 @@ def test_each_releases_own_script_is_understood(minor):
         assert found["enable-egress-service"] == sure("true")
 
 
-def test_real_script_is_read_as_bash_runs_it():
-    """Uses the external tenant fixtures, if configured. Their expected arguments came from running the script."""
-    for folder in fixture_folders():
-        _read_as_bash_runs_it(folder)
-
-
-def _read_as_bash_runs_it(folder):
+@pytest.mark.parametrize("folder", fixture_folders(), ids=lambda folder: folder.name)
+def test_real_script_is_read_as_bash_runs_it(folder):
+    """Skipped without DPU_TENANT_FIXTURES. The fixtures' expected arguments came from running the script."""
     tenant = tenant_from(folder)
     for key in (TenantKey.NODE_DAEMON_SET,):
         expected = json.loads((folder / "_expected-flags.json").read_text(encoding="utf-8"))[key.object_name]
