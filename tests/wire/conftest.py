@@ -44,6 +44,12 @@ def no_system_authorities(monkeypatch):
     monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
 
 
+@pytest.fixture(autouse=True)
+def short_first_watch_delay(monkeypatch):
+    """Otherwise every test of a watch would begin by waiting for a second."""
+    monkeypatch.setattr(listwatch, "FIRST_WATCH_DELAY", 0.01)
+
+
 @pytest.fixture
 def loopback_only(monkeypatch):
     """For tests of an address guard: if the guard is broken, the test fails instead of connecting anywhere."""
