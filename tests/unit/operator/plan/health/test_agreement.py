@@ -4,6 +4,7 @@ import dataclasses
 import datetime as dt
 import random
 import re
+from functools import cache
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -44,9 +45,14 @@ def reconcile(clusters):
     return plan, evaluation.records
 
 
+@cache
+def healthy_fleet(setup):
+    return SimulatedClusters(DPUS, **SETUPS[setup])
+
+
 def random_fleet(seed):
     chance = random.Random(seed)
-    clusters = SimulatedClusters(DPUS, **SETUPS[chance.choice(list(SETUPS))])
+    clusters = healthy_fleet(chance.choice(list(SETUPS))).clone()
     for name in chance.choices([*EVENTS, *["pods are cut off", "time passes"] * 4], k=chance.randint(1, 8)):
         EVENTS[name](clusters, chance.randrange(DPUS - 1))
         reconcile(clusters)
@@ -55,7 +61,7 @@ def random_fleet(seed):
 
 def after(*events):
     """Let the events happen to dpu-3 of a healthy fleet. Return the last plan, and what the commands observe."""
-    clusters = SimulatedClusters(DPUS)
+    clusters = healthy_fleet("drained hosts").clone()
     for name in events:
         EVENTS[name](clusters, 3)
         plan, _ = reconcile(clusters)

@@ -1,5 +1,6 @@
 """A tenant whose DPUs serve their hosts, and all the events that can happen to one of them."""
 
+import copy
 import dataclasses
 import datetime as dt
 import json
@@ -77,6 +78,13 @@ class SimulatedClusters:
         self.carry_out(self.plan())
         if delivery == DAEMON_SET:
             self.daemon_set(at("status", infra.live[OPERAND]["status"]), agent_daemonset.ref_of(infra))
+
+    def clone(self):
+        """Return independent clusters in the same state, which is much faster than building them."""
+        other = copy.copy(self)
+        other.stores = [dict(store) for store in self.stores]
+        other.nodes, other.pods, other.gates, other.hosts = other.stores
+        return other
 
     def observe(self):
         nodes, pods, gates, hosts = (tuple(store.values()) for store in self.stores)

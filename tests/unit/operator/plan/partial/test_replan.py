@@ -2,6 +2,7 @@
 
 import dataclasses
 import random
+from functools import cache
 
 import pytest
 from hypothesis import given, settings
@@ -37,6 +38,11 @@ def assert_same(partial, full):
 
 
 def served(setup, dpus=DPUS):
+    return _served(setup, dpus).clone()
+
+
+@cache
+def _served(setup, dpus):
     clusters = SimulatedClusters(dpus, **SETUPS[setup])
     clusters.full_plan()
     assert clusters.basis
