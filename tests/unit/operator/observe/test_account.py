@@ -7,6 +7,7 @@ import json
 
 import pytest
 
+from dpu_operator.kube import listwatch
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.link import LinkGate
@@ -29,6 +30,11 @@ OBJECTS = [
     }
     for ref in (ACCOUNT, BINDING)
 ]
+
+
+@pytest.fixture(autouse=True)
+def short_first_watch_delay(monkeypatch):
+    monkeypatch.setattr(listwatch, "FIRST_WATCH_DELAY", 0.01)
 
 
 def access(sub="system:serviceaccount:accounts:dpu-operator", **bound):
