@@ -26,9 +26,15 @@ def pytest_runtest_setup(item):
         pytest.skip("too slow for every change; `make test-all` or LONG_TESTS=1 runs it")
 
 
-def pytest_collection_finish():
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
     """Exclude the thousands of collected tests from garbage collection, since they live until the end."""
-    gc.freeze()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.fixture(autouse=True)

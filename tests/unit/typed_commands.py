@@ -11,6 +11,7 @@ import re
 import shlex
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 from dpu_agent import cli as agent_cli
@@ -50,6 +51,7 @@ _KUBECONFIG = """\
 """
 
 
+@cache
 def commands():
     """Return each command with a file that contains it."""
     found = {}
@@ -78,12 +80,11 @@ def _is_unquoted_command(text):
 def _texts(tree):
     """Yield a module's strings except docstrings. Each value in an f-string appears as `{code}`."""
     skipped = set()
-    for node in ast.walk(tree):
+    for node in ast.walk(tree):  # visits a node before its children
         if isinstance(getattr(node, "body", None), list):
             skipped |= {id(one.value) for one in node.body if isinstance(one, ast.Expr)}
         if isinstance(node, ast.JoinedStr):
             skipped |= {id(one) for one in node.values}
-    for node in ast.walk(tree):
         if id(node) in skipped:
             continue
         if isinstance(node, ast.JoinedStr):

@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import schemathesis
 from hypothesis import HealthCheck, Phase, settings
 
 from dpu_agent.api import http_server
@@ -128,6 +127,7 @@ def test_connection_serves_one_request(server):
     assert b"connection: close\r\n" in text
 
 
+@pytest.mark.exhaustive
 def test_serves_200_concurrent_clients(server):
     together = threading.Barrier(200)
 
@@ -277,19 +277,31 @@ WORLDS = (w.healthy(), w.first_boot(), w.portless(), replace(w.healthy(), platfo
 """None stands for an agent that has just started."""
 
 
-SCHEMA = schemathesis.openapi.from_dict(Client(application(Agent())).get("/openapi.json").json())
+@pytest.mark.exhaustive
+@pytest.mark.hypothesis
+def test_endpoints_match_openapi_document(server, agent):
+    # schemathesis and its pytest plugin take seconds to load, which every worker would spend during collection.
+    import schemathesis
+    from schemathesis.pytest.lazy import get_all_tests
 
+    def check(case):
+        for world in WORLDS:
+            if world is None:
+                agent.snapshot = None
+            else:
+                agent.saw(world)
+            # 503 is a documented response here. An undocumented status fails a different check.
+            response = case.call_and_validate(
+                base_url=str(server.address), excluded_checks=[schemathesis.checks.not_a_server_error]
+            )
+            assert response.status_code != 500
+        checked.add(case.path)
 
-@SCHEMA.parametrize()
-@settings(max_examples=15, phases=[Phase.explicit, Phase.generate], suppress_health_check=list(HealthCheck))
-def test_endpoints_match_openapi_document(case, server, agent):
-    for world in WORLDS:
-        if world is None:
-            agent.snapshot = None
-        else:
-            agent.saw(world)
-        # 503 is a documented response here. An undocumented status fails a different check.
-        response = case.call_and_validate(
-            base_url=str(server.address), excluded_checks=[schemathesis.checks.not_a_server_error]
-        )
-        assert response.status_code != 500
+    schemathesis.checks.load_all_checks()
+    document, checked = Client(application(Agent())).get("/openapi.json").json(), set()
+    few = settings(max_examples=15, phases=[Phase.explicit, Phase.generate], suppress_health_check=list(HealthCheck))
+    schema = schemathesis.openapi.from_dict(document)
+    for result in get_all_tests(schema=schema, test_func=check, settings=few, given_kwargs=None):
+        _, test_of_endpoint = result.ok()
+        test_of_endpoint()
+    assert checked == set(document["paths"])

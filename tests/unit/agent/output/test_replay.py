@@ -91,7 +91,9 @@ def refused(text):
     return caught.value
 
 
-@given(st.from_type(Observation))
+# Deferred, because Hypothesis may need seconds to index Unicode for this strategy.
+@pytest.mark.exhaustive
+@given(st.deferred(lambda: st.from_type(Observation)))
 def test_every_observation_round_trips(world):
     text = to_json(world)
     assert from_json(text) == world
