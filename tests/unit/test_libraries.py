@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tomllib
 
+import pytest
 from ovs.db.idl import Idl
 from uvicorn import Server
 
@@ -40,6 +41,7 @@ def test_uvicorn_calls_the_overridden_methods():
     assert "await self.main_loop()" in source
 
 
+@pytest.mark.exhaustive
 def test_status_does_not_import_the_kubernetes_client():
     code = "import sys, dpu_operator.commands.status.status; print('kubernetes' in sys.modules)"
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout

@@ -80,6 +80,7 @@ def test_empty_datapath_has_no_flows(tmp_path):
         assert VswitchdDatapath(tmp_path).flows("p0") == Flows(0, 0)
 
 
+@pytest.mark.exhaustive
 def test_dump_is_counted_without_being_kept(tmp_path):
     with vswitchd(tmp_path, result(FLOWS * 4000)):
         tracemalloc.start()

@@ -167,6 +167,7 @@ async def test_a_status_410_leads_to_a_new_list(server, recorder):
     assert "is no longer watched: HTTP 410 Expired: too old resource version." in recorder.broken[0].message
 
 
+@pytest.mark.exhaustive
 async def test_repeated_410_backs_off(server, recorder):
     server.on_watch.extend([refusing(410, "Expired")] * 1000)
     recorder.delays(SETTLED=60.0, FIRST_DELAY=0.1)
@@ -243,6 +244,7 @@ async def test_silence_leads_to_a_new_list(server, recorder):
     assert LinkState.DOWN not in recorder.states
 
 
+@pytest.mark.exhaustive
 async def test_bookmarks_keep_the_stream_alive(server, recorder):
     recorder.delays(SILENCE=0.6)
     await watching(server, recorder)
@@ -253,6 +255,7 @@ async def test_bookmarks_keep_the_stream_alive(server, recorder):
     assert len(recorder.events) == 1
 
 
+@pytest.mark.exhaustive
 async def test_an_idle_watch_makes_no_requests(server, recorder):
     await watching(server, recorder, count=8)
     already = len(server.requests)

@@ -23,6 +23,7 @@ from dpu_agent.report.node_patch import NodePatcher, PatchError
 from dpu_agent.report.node_reporter import NodeReporter, WriteIntervals
 from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport, State
+from tests.unit.matrix import exhaustive_except
 from tests.wire.conftest import TOKEN
 from tests.wire.server import Server, hang, refusing
 from tools.lab.cluster.kubeconfig import Access
@@ -258,7 +259,11 @@ GARBAGE = {
 }
 
 
-@pytest.mark.parametrize(("behaviour", "message"), GARBAGE.values(), ids=GARBAGE)
+@pytest.mark.parametrize(
+    ("behaviour", "message"),
+    exhaustive_except(GARBAGE.values(), *(case for case in GARBAGE.values() if case[0] not in (not_yet, trickle))),
+    ids=GARBAGE,
+)
 async def test_invalid_response_is_logged_and_retried(server, files, behaviour, message, caplog):
     server.on_other.extend([behaviour, behaviour])
     async with running(files, timeout=0.4) as reporter:
@@ -573,6 +578,7 @@ async def test_cancellation_during_the_handshake_is_prompt(files, certificates):
             writer.close()
 
 
+@pytest.mark.exhaustive
 async def test_repeated_failures_leak_no_descriptors(server, files):
     def descriptors():
         return len(list(Path("/proc/self/fd").iterdir()))

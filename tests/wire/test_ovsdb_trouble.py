@@ -151,6 +151,7 @@ def test_replaced_database_is_read_again(server, connect):
     assert [port.name for port in database.read().bridges[0].ports] == ["br-ex", "p7"]
 
 
+@pytest.mark.exhaustive
 def test_hanging_server_times_out(server, connect):
     warm, cold = connect(server.remote, IMPATIENCE), connect(server.remote, IMPATIENCE)
     eventually(lambda: reads(warm))
@@ -162,6 +163,7 @@ def test_hanging_server_times_out(server, connect):
     eventually(lambda: reads(warm) and reads(cold))
 
 
+@pytest.mark.exhaustive
 def test_slow_loading_is_not_a_timeout(server, connect, monkeypatch):
     """Simulates a slow core: the first messages take about nine reads, and so longer than the timeout."""
     feed = ovs.json.Parser.feed
@@ -357,6 +359,7 @@ def test_unused_columns_do_not_wake_watchers(server, connect):
         assert events.count == quiet + (column == "ofport")
 
 
+@pytest.mark.exhaustive
 def test_burst_of_changes_leaks_no_memory(server, connect):
     database, events = connect(server.remote), Events()
     database.watch(events)

@@ -3,6 +3,7 @@
 import pytest
 
 from dpu_agent.dpu.udev import RULES
+from tests.unit.matrix import exhaustive_except
 from tests.wire.udev_sandbox import Sandbox
 
 OURS = {RULES.name: RULES.read_text()}
@@ -43,7 +44,7 @@ def test_udev_would_report_a_mistake(sandbox, before, after):
         ("pf0vf3", "pf0vf3"),
     ],
 )
-@pytest.mark.parametrize("systemd_name", ["", GENERATED, "eth4"])
+@pytest.mark.parametrize("systemd_name", exhaustive_except(["", GENERATED, "eth4"], GENERATED))
 def test_representor_is_renamed_and_unmanaged(sandbox, port, name, systemd_name):
     sandbox.phys_port_name, sandbox.systemd_name = port, systemd_name
     verdict = sandbox.event()

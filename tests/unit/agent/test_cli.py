@@ -189,6 +189,7 @@ def test_machine_is_closed_after_an_error(monkeypatch):
     assert closed == [True]
 
 
+@pytest.mark.exhaustive
 def test_dry_run_imports_nothing_heavy(tmp_path):
     code = (
         "import sys\nfrom dpu_agent import cli\ncli.main(['apply', '--dry-run'])\n"

@@ -107,6 +107,7 @@ def test_suspended_agent_is_distinguished_from_no_agent(process, monkeypatch, ca
     assert len(result.splitlines()) == 2
 
 
+@pytest.mark.exhaustive
 def test_sigkill_then_another_then_sigterm(tmp_path):
     """A killed agent's leftovers do not block the next one. On SIGTERM it exits promptly with 0 and cleans up."""
     first = Process(tmp_path)

@@ -253,12 +253,14 @@ def loaded_after(paths, modules):
     return done.stdout.splitlines()
 
 
+@pytest.mark.exhaustive
 def test_response_models_are_imported_lazily():
     """pydantic.v1 is a second copy of pydantic, which FastAPI loads along with the first response model."""
     lines = loaded_after(["/status", "/openapi.json"], ["pydantic.v1", "dpu_agent.api.responses"])
     assert lines == ["503 False False", "200 True True"]
 
 
+@pytest.mark.exhaustive
 def test_metrics_library_is_imported_lazily():
     assert loaded_after(["/livez", "/metrics"], ["prometheus_client"]) == ["200 False", "200 True"]
 

@@ -175,6 +175,7 @@ async def test_drained_host_triggers_held_steps(tmp_path):
     assert service.operator.reports[-1].waits_for is Disruption.NONE
 
 
+@pytest.mark.exhaustive
 async def test_fifty_lost_ports_are_all_restored(tmp_path):
     service = Service(tmp_path, w.healthy())
     async with service.running():

@@ -17,6 +17,7 @@ from tests.unit.agent import worlds as w
 from tests.unit.agent.drift import MISHAPS, drifted
 from tests.unit.agent.fakes import BUSY, REFUSED, Bench, Pipeline, configured
 from tests.unit.agent.plan.test_prefixes import converged, unlimited
+from tests.unit.matrix import exhaustive_except
 
 MAY_BLOCK = {
     "InstallRules": {"SetSwitchdev", "TriggerUdev", "SetOffload", "RestartVswitchd"},
@@ -75,13 +76,17 @@ def check_isolation(world, run, error, uplink=w.F0):
         assert left <= allowed, broken
 
 
+@pytest.mark.exhaustive
 @given(drifted(), st.sampled_from([serve, apply]), st.sampled_from([BUSY, REFUSED]))
 def test_any_failed_step_blocks_only_its_dependents(world, run, error):
     check_isolation(world, run, error)
 
 
 @pytest.mark.parametrize("run", [serve, apply])
-@pytest.mark.parametrize(("world", "uplink"), [(w.first_boot(), w.F0), (second_port_as_uplink(), w.F1)])
+@pytest.mark.parametrize(
+    ("world", "uplink"),
+    exhaustive_except([(w.first_boot(), w.F0), (second_port_as_uplink(), w.F1)], (w.first_boot(), w.F0)),
+)
 def test_each_step_of_a_first_boot_fails_in_isolation(world, uplink, run):
     check_isolation(world, run, BUSY, uplink)
 

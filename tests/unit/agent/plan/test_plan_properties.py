@@ -111,6 +111,7 @@ def test_invariants_hold_after_drift(world):
     holds(world)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.filterwarnings("ignore:Generating overly large repr")  # the warning would hide the failure
 # Failures are not shrunk, because that takes longer than the test's timeout.
 @settings(suppress_health_check=[HealthCheck.too_slow], phases=[Phase.generate])
@@ -133,6 +134,7 @@ def test_observation_order_does_not_matter(world):
     assert plan(replace(world, functions=tuple(functions), netdevs=tuple(netdevs))) == plan(world)
 
 
+@pytest.mark.exhaustive
 @given(half_garbage())
 def test_replayed_observation_gives_the_same_plan(world):
     again = from_json(to_json(world))  # addresses in one spelling

@@ -15,6 +15,7 @@ from dpu_shared.steps import Disruption
 from tests.unit.agent import worlds as w
 from tests.unit.agent.drift import MISHAPS, drifted
 from tests.unit.agent.model import after, check
+from tests.unit.matrix import exhaustive_except
 
 ROUNDS = 6
 """The maximum number of plans. Steps that depend on switchdev mode or a new name need a further plan."""
@@ -66,11 +67,14 @@ def leads_home(world):
 
 
 @pytest.mark.parametrize("happens", MISHAPS, ids=lambda one: str(one.__name__))
-@pytest.mark.parametrize("world", [w.healthy(), w.first_boot()], ids=["healthy", "first_boot"])
+@pytest.mark.parametrize(
+    "world", exhaustive_except([w.healthy(), w.first_boot()], w.healthy()), ids=["healthy", "first_boot"]
+)
 def test_every_prefix_of_a_plan_converges(happens, world):
     leads_home(unlimited(happens(world)))
 
 
+@pytest.mark.exhaustive
 @given(drifted())
 def test_every_prefix_of_every_plan_converges(world):
     leads_home(unlimited(world))

@@ -84,6 +84,7 @@ def strings(tree):
             yield from strings(value)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("tenant", [example_tenant, central])
 def test_text_planted_in_each_field_of_a_tenant_stays_text(tenant):
     planted = '$(MARK)"\x1b\n\u202e\ud800'

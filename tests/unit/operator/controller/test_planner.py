@@ -3,6 +3,8 @@
 import contextlib
 import datetime as dt
 
+import pytest
+
 from dpu_operator import plan as planning
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import NODE
@@ -46,6 +48,7 @@ async def change(stage, number, patch):
     await stage.until(lambda: not is_older(stage.controller.infra.nodes.get(name).object, written))
 
 
+@pytest.mark.exhaustive
 async def test_cost_of_a_report_is_independent_of_dpu_count(monkeypatch):
     async def lines_with(dpus):
         async with serving(monkeypatch, dpus) as stage:

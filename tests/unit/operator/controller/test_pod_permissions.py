@@ -40,7 +40,7 @@ def _reset():
     Reviewer.refused, Reviewer.seconds = "", 0.0
 
 
-@pytest.mark.parametrize("new_one_may", [True, False])
+@pytest.mark.parametrize("new_one_may", [pytest.param(True, marks=pytest.mark.exhaustive), False])
 async def test_new_pod_kubeconfig_gets_its_own_evaluation(monkeypatch, *, new_one_may):
     async with opened(monkeypatch, SYNC_TIMEOUT=SHORT_TIMEOUT) as stage:
         monkeypatch.setattr(dpu_permissions, "Cluster", Reviewer)

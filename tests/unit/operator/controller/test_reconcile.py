@@ -396,7 +396,11 @@ def other_tenant(stage, *, hold=()):
     return server
 
 
-@pytest.mark.parametrize("hold", [(), (TenantKey.CLUSTER_VERSION.kind,)], ids=["identified", "unidentified"])
+@pytest.mark.parametrize(
+    "hold",
+    [(), pytest.param((TenantKey.CLUSTER_VERSION.kind,), marks=pytest.mark.exhaustive)],
+    ids=["identified", "unidentified"],
+)
 async def test_switch_to_another_tenant_and_back_changes_only_status(monkeypatch, hold):
     async with opened(monkeypatch) as stage:
         await stage.start()
@@ -590,6 +594,7 @@ async def flood(stage, seconds):
     return count
 
 
+@pytest.mark.exhaustive
 async def test_flood_is_copied_at_once_and_planned_afterwards(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
@@ -617,6 +622,7 @@ async def test_endless_flood_is_still_planned(monkeypatch):
         pytest.fail("ten seconds of changes, and never a plan")
 
 
+@pytest.mark.exhaustive
 async def test_rollout_progress_waits_for_the_end_of_a_flood(monkeypatch):
     """Otherwise each rollout would trigger the plan that starts the next one."""
     async with opened(monkeypatch) as stage:

@@ -241,6 +241,7 @@ def test_no_local_file_is_opened(tmp_path):
     assert "not allowed for a tenant" in error.message
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("text", ["x: 1" + ":1" * 400_000, "x: [" + "[]," * 300_000 + "]", "{" * 500_000, BOMB])
 def test_hostile_input_is_processed_quickly(text):
     began = time.monotonic()

@@ -17,6 +17,7 @@ from dpu_operator.observe.scope import OPTIONAL, REQUIRED
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.plan.diff import retyped
 from dpu_shared.steps import Disruption
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.worlds import (
     IMAGE,
     NAMESPACE,
@@ -123,7 +124,7 @@ def test_a_healthy_world_needs_no_step(tenant):
     assert healthy(tenant).plan().steps == ()
 
 
-@pytest.mark.parametrize("start", SITUATIONS)
+@pytest.mark.parametrize("start", exhaustive_except(SITUATIONS, SITUATIONS[0]))
 def test_interrupted_plan_converges_to_the_same_state(start):
     steps = start().plan().steps
     for done in range(len(steps)):
@@ -133,6 +134,7 @@ def test_interrupted_plan_converges_to_the_same_state(start):
         assert content(world) == end(start)
 
 
+@pytest.mark.exhaustive
 @given(data=st.data(), start=st.sampled_from(SITUATIONS))
 def test_plan_converges_after_any_subset_of_steps(data, start):
     """Steps that do not depend on each other are carried out at once, so that any of them may be the last one done."""

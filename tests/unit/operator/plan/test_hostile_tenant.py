@@ -161,6 +161,7 @@ def given_back(infra, tenant):
     return steps.restore_all_hosts(infra.owner, tenant.nodes, tenant.maintenances)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("work", "grown"), [(planned, many_held_nodes), (given_back, many_held_nodes), (planned, many_gateways)]
 )

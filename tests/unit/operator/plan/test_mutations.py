@@ -15,6 +15,7 @@ from dpu_operator.model.planned import Apply, Delete, Truth
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan import plan
 from dpu_operator.plan.tenant import ovnkube_conf
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.plan.ovnkube import release_tenants
 from tests.unit.operator.plan.worlds import example_infra, has_problem_and_hint
 
@@ -247,7 +248,7 @@ def check(found, infra):
 
 
 @pytest.mark.hypothesis  # with those, `make test-all` tries many
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", exhaustive_except(range(SEEDS), 0, 1))
 def test_mutated_tenant_is_never_partly_served(seed):
     for number in range(CASES // SEEDS):
         rng = random.Random(f"{seed}/{number}")
@@ -279,7 +280,7 @@ PIECES = (
 )
 
 
-@pytest.mark.parametrize("piece", PIECES)
+@pytest.mark.parametrize("piece", exhaustive_except(PIECES, "${a}"))
 @pytest.mark.parametrize(
     ("key", "name", "before"),
     [

@@ -11,6 +11,7 @@ from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.plan import plan
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.host_label import dpu_host_label
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.lines import counted_lines
 from tests.unit.operator.worlds import TREE
 from tools.bench.worlds import worlds
@@ -83,14 +84,14 @@ def test_fixture_dpus_serve_and_need_no_steps():
     assert (found.steps, found.counts.total, found.counts.mapped, found.counts.serving) == ((), 30, 30, 30)
 
 
-@pytest.mark.parametrize("work", [planned, observe])
-@pytest.mark.parametrize("state", STATES)
+@pytest.mark.parametrize("work", exhaustive_except([planned, observe], planned))
+@pytest.mark.parametrize("state", exhaustive_except(STATES, serving))
 def test_cost_is_linear_in_the_tenants_dpus(work, state):
     few, more, most = (lines_run(work, *state(*worlds(dpus, 1)[0])) for dpus in (50, 100, 150))
     assert most - more <= 1.002 * (more - few)
 
 
-@pytest.mark.parametrize("by_expression", [False, True])
+@pytest.mark.parametrize("by_expression", [False, pytest.param(True, marks=pytest.mark.exhaustive)])
 def test_dpus_of_other_tenants_add_no_cost(by_expression):
     infra, tenant = worlds(400, 20)[0]
     if by_expression:

@@ -88,6 +88,7 @@ def test_only_a_broken_pull_secret_is_a_problem():
     assert "can't be read" in parse_logins({"data": {".dockerconfigjson": "%%%"}}).problem
 
 
+@pytest.mark.exhaustive
 @given(
     st.recursive(
         st.none() | st.integers() | st.text(max_size=9), lambda x: st.lists(x) | st.dictionaries(st.text(max_size=9), x)

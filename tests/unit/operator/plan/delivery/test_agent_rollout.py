@@ -74,7 +74,7 @@ class Fleet:
         self.world.daemon_set_controller(PODS, updated=updated, ready=len(set(DPUS) - self.off - self.ending))
 
 
-@pytest.mark.parametrize("counts_old", [True, False])
+@pytest.mark.parametrize("counts_old", [True, pytest.param(False, marks=pytest.mark.exhaustive)])
 def test_powered_off_dpu_does_not_block_the_rollout(counts_old):
     fleet = Fleet(counts_old=counts_old)
     fleet.power("dpu-0", on=False)

@@ -115,6 +115,7 @@ def test_each_piece_of_evidence_is_needed(state, lost):
     assert observe(seen.infra(), seen.tenant).records[0].cause.state is not State.WAITING
 
 
+@pytest.mark.exhaustive
 @given(state=st.sampled_from(list(GOOD_STATES)), data=st.data())
 def test_no_combination_of_lost_or_aged_evidence_is_good(state, data):
     seen, losses = good(state), GOOD_STATES[state][1]

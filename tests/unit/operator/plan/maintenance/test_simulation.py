@@ -45,12 +45,14 @@ def end(world, events):
     assert not world.drains
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=300 if MANY else 25, phases=PHASES)
 @given(st.sampled_from([1, 2]), st.booleans(), st.booleans(), EVENT_LISTS)
 def test_hosts_in_use_stay_connected_and_are_restored(most, late, abandoned, events):
     end(Simulation(most=most, late=late, abandoned=abandoned), events)
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=300 if MANY else 25, phases=PHASES)
 @given(st.sampled_from([1, 2]), st.booleans(), EVENT_LISTS, st.integers(0, 60), st.integers(0, 60))
 def test_hosts_stay_connected_during_deletion(most, late, events, begins, helped):

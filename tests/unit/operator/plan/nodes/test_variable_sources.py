@@ -7,6 +7,7 @@ import pytest
 
 from dpu_operator.plan.nodes.variables import TenantNetwork, node_env
 from dpu_operator.plan.tenant.topology import Topology
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.plan.nodes.test_variables import MAPPING, env_in, render_env
 from tests.unit.operator.plan.ovnkube.test_scripts import Box, argv, central_box, option
 from tests.unit.operator.plan.worlds import central_tenant, example_infra, has_problem_and_hint, planned
@@ -53,14 +54,17 @@ def test_tenant_k8s_node_comes_only_from_the_mapping(box):
 
 @pytest.mark.parametrize(
     ("override", "ovs", "marked", "here", "expected"),
-    [
-        ("", "", "", True, "198.51.100.31"),
+    exhaustive_except(
+        [
+            ("", "", "", True, "198.51.100.31"),
+            ("", "198.51.100.77", "", True, "198.51.100.77"),
+            ("", "198.51.100.77", "", False, "198.51.100.31"),
+            ("198.51.100.88", "198.51.100.77", "", True, "198.51.100.88"),
+            ("", "198.51.100.77", "198.51.100.77", True, "198.51.100.31"),
+            ("", "198.51.100.77", "198.51.100.88", True, "198.51.100.77"),
+        ],
         ("", "198.51.100.77", "", True, "198.51.100.77"),
-        ("", "198.51.100.77", "", False, "198.51.100.31"),
-        ("198.51.100.88", "198.51.100.77", "", True, "198.51.100.88"),
-        ("", "198.51.100.77", "198.51.100.77", True, "198.51.100.31"),
-        ("", "198.51.100.77", "198.51.100.88", True, "198.51.100.77"),
-    ],
+    ),
 )
 def test_node_ip_prefers_override_then_ovs_then_kubelet(box, override, ovs, marked, expected, *, here):
     """A value that a since removed override left in OVS (`marked`) does not count as provisioned."""
@@ -105,7 +109,7 @@ GATEWAY = {
 }
 
 
-@pytest.mark.parametrize("name", GATEWAY)
+@pytest.mark.parametrize("name", exhaustive_except(GATEWAY, "GATEWAY_NEXTHOP"))
 def test_gateway_variables_prefer_override_then_ovs(box, name):
     flag, external_id, override, ovs = GATEWAY[name]
     assert option(argv(box), flag) == "", "ovnkube detects it if it is not configured"

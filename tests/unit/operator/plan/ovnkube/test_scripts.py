@@ -14,6 +14,7 @@ import pytest
 
 from dpu_operator.plan.objects import scripts
 from dpu_operator.plan.pods import symptoms
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.plan.worlds import (
     at_release,
     central_tenant,
@@ -336,7 +337,7 @@ LINGER = 'trap "echo stopped >>\\"$CALLS\\"; exit 0" TERM\n' + RUN_FOREVER
 IGNORE_SIGTERM = 'trap "" TERM\n' + RUN_FOREVER
 
 
-@pytest.mark.parametrize("change", ["node", "ip", "gone", "kubeconfig"])
+@pytest.mark.parametrize("change", exhaustive_except(["node", "ip", "gone", "kubeconfig"], "node"))
 def test_changed_input_restarts_ovnkube(interconnect, change):
     interconnect.fake("ovnkube", run=LINGER)
     process = interconnect.start()
@@ -372,6 +373,7 @@ def test_change_during_startup_is_not_missed(interconnect):
     assert option(interconnect.calls("ovnkube")[0], "--init-node") == "dpu-host-0"
 
 
+@pytest.mark.exhaustive
 def test_unrelated_variable_change_restarts_nothing(interconnect):
     interconnect.fake("ovnkube", run=LINGER)
     process = interconnect.start()
@@ -420,13 +422,16 @@ FATAL = "F0520 12:00:01.000000    7 ovnkube.go:137] no such thing\n"
 
 @pytest.mark.parametrize(
     ("log", "words"),
-    [
-        (CHATTER + FATAL, "no such thing"),
+    exhaustive_except(
+        [
+            (CHATTER + FATAL, "no such thing"),
+            (CHATTER + FATAL + STACKS, "no such thing"),
+            (CHATTER + FATAL + "E0520 12:00:02.000000    7 watch.go:1] watch failed\n", "no such thing"),
+            (STACKS + CHATTER + FATAL, "no such thing"),
+            (CHATTER + "panic: nil map\n\n" + STACKS, "panic: nil map"),
+        ],
         (CHATTER + FATAL + STACKS, "no such thing"),
-        (CHATTER + FATAL + "E0520 12:00:02.000000    7 watch.go:1] watch failed\n", "no such thing"),
-        (STACKS + CHATTER + FATAL, "no such thing"),
-        (CHATTER + "panic: nil map\n\n" + STACKS, "panic: nil map"),
-    ],
+    ),
     ids=["last", "before stacks", "before an error", "after a recovered panic", "panic"],
 )
 def test_crash_is_explained_by_its_fatal_line(interconnect, log, words):
@@ -441,6 +446,7 @@ def test_crash_is_explained_by_its_fatal_line(interconnect, log, words):
     assert symptoms.read(message).words == words
 
 
+@pytest.mark.exhaustive
 def test_child_that_keeps_the_log_open_does_not_block_the_exit(interconnect):
     interconnect.fake("ovnkube", run="sleep 3600 & exit 3")
     process = interconnect.start()
@@ -521,7 +527,7 @@ def test_database_starts_despite_a_stale_pid_file(tmp_path, which):
     assert not stale.exists()
 
 
-@pytest.mark.parametrize("which", ["nb", "sb"])
+@pytest.mark.parametrize("which", exhaustive_except(["nb", "sb"], "nb"))
 def test_database_of_another_tenant_node_is_not_reused(tmp_path, which):
     box = Box(tmp_path, planned(), f"{which}db")
     file = box.etc_ovn / f"ovn{which}_db.db"
@@ -722,6 +728,7 @@ def test_unmapped_ovnkube_is_alive_but_not_ready(tmp_path):
     assert box.run(*box.script("probe.sh", "ovnkube-ready"))[0] != 0
 
 
+@pytest.mark.exhaustive
 def test_probes_fall_back_without_a_health_port(tmp_path, server):
     """The first central releases have no health port. Probing it would restart them forever."""
     box = Box(tmp_path, planned(central_tenant("4.10.67"), example_infra(ovnKubeImage="image")), "ovnkube-node")

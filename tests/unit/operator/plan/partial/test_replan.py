@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from dpu_operator.plan import partial_plan
 from dpu_shared import node_report
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.lines import counted_lines
 from tests.unit.operator.plan.partial.simulation import (
     GLOBAL_CHANGES,
@@ -49,7 +50,7 @@ def _served(setup, dpus):
     return clusters
 
 
-@pytest.mark.parametrize("setup", SETUPS)
+@pytest.mark.parametrize("setup", exhaustive_except(SETUPS, "drained hosts"))
 @pytest.mark.parametrize("event", SINGLE_DPU_CHANGES)
 def test_single_dpu_event_matches_the_full_plan(setup, event):
     clusters = served(setup)
@@ -78,7 +79,7 @@ def test_state_of_an_idle_dpu_still_affects_others(earlier, later):
     assert_same(clusters.partial_plan(), clusters.plan())
 
 
-@pytest.mark.parametrize("setup", ["drained hosts", "no maintenance"])
+@pytest.mark.parametrize("setup", exhaustive_except(["drained hosts", "no maintenance"], "drained hosts"))
 @pytest.mark.parametrize("event", GLOBAL_CHANGES)
 def test_event_affecting_other_dpus_needs_a_full_plan(setup, event):
     clusters = served(setup)
@@ -138,6 +139,7 @@ def test_host_is_drained_and_released_by_partial_plans():
     assert reported == [True, True, True, True, False]
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=min(settings().max_examples, 60))  # one example takes over half a second
 @given(st.sampled_from(list(SETUPS)), st.integers())
 def test_partial_plan_equals_full_plan_after_any_changes(setup, seed):
@@ -155,8 +157,13 @@ def test_partial_plan_equals_full_plan_after_any_changes(setup, seed):
             clusters.carry_out(planned)
 
 
-@pytest.mark.parametrize("setup", SETUPS)
-@pytest.mark.parametrize("event", ["agent is degraded", "DPU is drained by hand", "pod is not ready", "host is down"])
+@pytest.mark.parametrize("setup", exhaustive_except(SETUPS, "drained hosts"))
+@pytest.mark.parametrize(
+    "event",
+    exhaustive_except(
+        ["agent is degraded", "DPU is drained by hand", "pod is not ready", "host is down"], "agent is degraded"
+    ),
+)
 def test_idle_dpus_add_no_cost_to_a_partial_plan(setup, event):
     def lines_with(dpus):
         clusters = served(setup, dpus)

@@ -7,6 +7,7 @@ import pytest
 
 from dpu_operator.model.clusters import TenantKey, Visibility
 from dpu_operator.plan.pods import serving
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.plan.pods.fleet import Fleet, condition, image
 from tests.unit.operator.worlds import OPERAND
 
@@ -48,7 +49,10 @@ def finish(fleet, number=1):
     return plan
 
 
-@pytest.mark.parametrize(("allowed", "every", "counts_old"), [(1, 5, True), (2, 5, False), (2, 35, True), (9, 5, True)])
+@pytest.mark.parametrize(
+    ("allowed", "every", "counts_old"),
+    exhaustive_except([(1, 5, True), (2, 5, False), (2, 35, True), (9, 5, True)], (2, 35, True)),
+)
 def test_one_dpu_goes_first_then_max_unavailable_applies(allowed, every, counts_old):
     fleet = Fleet(4, allowed, counts_old=counts_old)
     before = without_release_fields(fleet)
@@ -72,7 +76,11 @@ def test_one_dpu_goes_first_then_max_unavailable_applies(allowed, every, counts_
 
 @pytest.mark.parametrize(
     ("breaks", "allowed", "every"),
-    [("pod", 1, 5), ("crash", 2, 35), ("flaps", 1, 5), ("host", 2, 35), ("lease", 2, 5)],
+    exhaustive_except(
+        [("pod", 1, 5), ("crash", 2, 35), ("flaps", 1, 5), ("host", 2, 35), ("lease", 2, 5)],
+        ("crash", 2, 35),
+        ("host", 2, 35),
+    ),
 )
 def test_broken_release_affects_one_dpu_and_names_it(breaks, allowed, every):
     fleet = Fleet(3, allowed, seed=allowed)
@@ -93,6 +101,7 @@ def test_broken_release_affects_one_dpu_and_names_it(breaks, allowed, every):
     assert fleet.changed.count(taken) == 1
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("counts_old", [True, False])
 def test_fixed_release_resumes_and_bad_one_takes_one_more(
     counts_old,
@@ -107,7 +116,10 @@ def test_fixed_release_resumes_and_bad_one_takes_one_more(
     finish(fleet, 3)
 
 
-@pytest.mark.parametrize(("allowed", "breaks", "follow"), [(1, "", 3), (3, "", 3), (1, "host", 1), (3, "host", 1)])
+@pytest.mark.parametrize(
+    ("allowed", "breaks", "follow"),
+    exhaustive_except([(1, "", 3), (3, "", 3), (1, "host", 1), (3, "host", 1)], (3, "", 3)),
+)
 def test_already_dead_dpus_neither_block_nor_mask_faults(allowed, breaks, follow):
     fleet = Fleet(5, allowed, seed=allowed)
     fleet.dpus[1].host_dead = True
@@ -118,7 +130,7 @@ def test_already_dead_dpus_neither_block_nor_mask_faults(allowed, breaks, follow
     assert len({*fleet.changed} - {"dpu-1"}) == follow
 
 
-@pytest.mark.parametrize(("breaks", "updated"), [("", 3), ("host", 2)])
+@pytest.mark.parametrize(("breaks", "updated"), exhaustive_except([("", 3), ("host", 2)], ("", 3)))
 def test_dpu_that_waits_for_its_hand_over_neither_delays_nor_proves_a_rollout(breaks, updated):
     fleet = Fleet(3)
     fleet.dpus[1].own_network = True
@@ -128,6 +140,7 @@ def test_dpu_that_waits_for_its_hand_over_neither_delays_nor_proves_a_rollout(br
     assert len(fleet.on(1)) == updated
 
 
+@pytest.mark.exhaustive
 def test_dpu_that_dies_after_serving_does_not_block():
     fleet = Fleet(4)
     fleet.release(1)
@@ -138,7 +151,7 @@ def test_dpu_that_dies_after_serving_does_not_block():
     assert len(fleet.on(1)) == 4
 
 
-@pytest.mark.parametrize("every", [5, 65])
+@pytest.mark.parametrize("every", exhaustive_except([5, 65], 65))
 def test_host_reboot_after_its_dpu_served_does_not_block(every):
     """This also applies if the operator observed the DPU serving only once."""
     fleet = Fleet(4)
