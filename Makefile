@@ -42,13 +42,13 @@ lint: setup ## run the linters, the type checker and the import contracts
 	@.venv/bin/mypy --no-error-summary $(SOURCES) && .venv/bin/lint-imports --no-logo 2>&1 | tail -n 3
 	@git ls-files -co --exclude-standard '*.sh' .ci/run tools/lab/dpu-lab | xargs shellcheck -x -P SCRIPTDIR
 
-check: lint ## run lint, and the unit and wire tests
-	@$(PY) -m pytest -q -n $$((2 * $$(nproc))) -m "not exhaustive" tests/unit tests/wire
+check: setup ## run lint, and the unit and wire tests except the exhaustive ones
+	@$(PY) -m tests.run check
 
 test: setup ## run check, and the core tests on real control planes
 	@$(PY) -m tests.run test
 
-test-more: setup ## run the other tests, except the long ones: Helm, images, real OVN and kubelets, permissions, the virtual DPU
+test-more: setup ## run the other tests, except the long ones: exhaustive ones, Helm, images, real OVN and kubelets, permissions, the virtual DPU
 	@$(PY) -m tests.run more
 
 test-all: export LONG_TESTS = 1

@@ -1,4 +1,4 @@
-"""`make test` and `make test-more`: run the test phases in order, and report how long each took.
+"""`make check`, `make test` and `make test-more`: run the phases in order, and report how long each took.
 
 Tests and phases that are marked `long` run only with LONG_TESTS=1, as in `make test-all`.
 
@@ -41,10 +41,16 @@ class Phase:
     long: bool = False
 
 
+_UNIT = f"-n {CORES + 1} --dist worksteal tests/unit tests/wire"
+"""With `worksteal`, a file's tests mostly stay on one worker, which then builds their shared objects once."""
+_CHECK = (
+    Phase("linters, types, layers", before=("make --no-print-directory lint",)),
+    Phase("unit and wire tests", tests=f"-m 'not exhaustive' {_UNIT}"),
+)
 PHASES = {
+    "check": _CHECK,
     "test": (
-        Phase("linters, types, layers", before=("make --no-print-directory lint",)),
-        Phase("unit and wire tests", tests=f"-n {CORES + 1} -m 'not exhaustive' tests/unit tests/wire"),
+        *_CHECK,
         Phase(
             "two real clusters",
             before=("rm -rf .pytest_cache/rbac-audit", f"python -m tools.lab build {' '.join(binaries.NEEDED)}"),
@@ -52,11 +58,11 @@ PHASES = {
         ),
     ),
     "more": (
-        Phase("exhaustive unit and wire tests", tests=f"-n {CORES + 1} -m exhaustive tests/unit tests/wire"),
+        Phase("exhaustive unit and wire tests", tests=f"-m exhaustive {_UNIT}"),
         Phase("real OVN, real podman", tests=f"-n {4 * CORES} tests/ovn tests/boot"),
         Phase(
             "properties, with many random cases",
-            tests=f"-n {CORES + 1} -m hypothesis --hypothesis-profile=many tests/unit tests/wire",
+            tests=f"-m hypothesis --hypothesis-profile=many {_UNIT}",
             # These tests do not depend on timing, and the image builds alone would leave all but one core idle.
             background=(BUILD, "python -m tests.prebuild"),
             long=True,

@@ -232,7 +232,9 @@ def test_kill_before_response_leaves_outcome_unknown(server, between, connect, *
         database.add_port("br-ex", "pf0hpf")
     server.start()
     between.on_request = bytes
-    assert ("pf0hpf" in [port.name for port in database.read().bridges[0].ports]) is done
+    # The relay may still cut a connection that it accepted while the server was down.
+    seen = eventually(database.read, "the database to be readable", retry=(MachineError,))
+    assert ("pf0hpf" in [port.name for port in seen.bridges[0].ports]) is done
     database.add_port("br-ex", "pf0hpf")
     assert server.ports("br-ex") == ["pf0hpf"]
 

@@ -6,7 +6,7 @@ increases the resourceVersion only if it changes something.
 """
 
 import asyncio
-import copy
+import pickle
 from collections.abc import Callable
 from types import SimpleNamespace
 
@@ -25,6 +25,11 @@ def object_ref(obj):
 
 def not_found(ref):
     return ApiError(404, "NotFound", f"{ref} not found")
+
+
+def _copied(data):
+    """Like `copy.deepcopy`, and several times faster."""
+    return pickle.loads(pickle.dumps(data))
 
 
 class ApiServer:
@@ -65,7 +70,7 @@ class ApiServer:
     def put(self, obj):
         """Store the object as given, as if another client had written it."""
         ref = object_ref(obj)
-        return self._store(ref, copy.deepcopy(obj), self.objects.get(ref))
+        return self._store(ref, _copied(obj), self.objects.get(ref))
 
     def remove(self, ref):
         obj = self.objects.pop(ref, None)
@@ -96,7 +101,7 @@ class ApiServer:
             raise ApiError(409, "Conflict", f"Apply failed with conflicts on {ref}")
         base = _without(live, before, obj) if live is not None and before is not None else live
         self._applied[ref] = obj
-        return self._store(ref, copy.deepcopy(_merged(base or {}, obj)), live)
+        return self._store(ref, _copied(_merged(base or {}, obj)), live)
 
     def delete_now(self, ref, *, uid=None):
         live = self.objects.get(ref)
@@ -115,7 +120,7 @@ class ApiServer:
                 raise ApiError(409, "Conflict", f"the {field} of {ref} is another one")
         if subresource:
             body = {subresource: body.get(subresource)}
-        fresh = _patched(live, copy.deepcopy(body))
+        fresh = _patched(live, _copied(body))
         if (
             "deletionTimestamp" in live["metadata"]
             and live["metadata"].get("finalizers")
@@ -186,7 +191,7 @@ class ApiServer:
         self._check("get", ref)
         if ref not in self.objects:
             raise not_found(ref)
-        return copy.deepcopy(self.objects[ref])
+        return _copied(self.objects[ref])
 
     async def list(
         self,
@@ -210,7 +215,7 @@ class ApiServer:
             items = [o for o in items if o["spec"].get("unschedulable")]
         if fields == STARTING:
             items = [o for o in items if o["status"].get("phase") == "Pending" and o["spec"].get("nodeName")]
-        return list(map(keep, copy.deepcopy(items))), str(self._version)
+        return list(map(keep, _copied(items))), str(self._version)
 
     async def watch(
         self, kind, namespace=None, *, name=None, label_selector=None, on_node=None, resource_version, timeout_seconds
@@ -244,7 +249,7 @@ class ApiServer:
             upto = self._version
             for version, event, obj in list(self._log):
                 if since < version and _selected(object_ref(obj), obj, *selection):
-                    yield event, copy.deepcopy(obj)
+                    yield event, _copied(obj)
             since = upto
 
     # Internals

@@ -2,16 +2,18 @@
 
 import asyncio
 import contextlib
+import re
 import resource
 import socket
 import stat
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from hypothesis import HealthCheck, Phase, settings
 
 from dpu_agent.api import http_server
 from dpu_agent.api.address import Address
@@ -23,7 +25,7 @@ from dpu_agent.commands.client import NotListeningError, get
 from dpu_agent.model.observation import Observation
 from dpu_shared.errors import UserError
 from tests.unit.agent import worlds as w
-from tests.unit.agent.api.test_endpoints import Agent, Client
+from tests.unit.agent.api.test_endpoints import Agent
 from tools.programs.waiting import eventually
 
 TIMEOUT = 60.0
@@ -278,30 +280,16 @@ WORLDS = (w.healthy(), w.first_boot(), w.portless(), replace(w.healthy(), platfo
 
 
 @pytest.mark.exhaustive
-@pytest.mark.hypothesis
-def test_endpoints_match_openapi_document(server, agent):
-    # schemathesis and its pytest plugin take seconds to load, which every worker would spend during collection.
-    import schemathesis
-    from schemathesis.pytest.lazy import get_all_tests
-
-    def check(case):
-        for world in WORLDS:
-            if world is None:
-                agent.snapshot = None
-            else:
-                agent.saw(world)
-            # 503 is a documented response here. An undocumented status fails a different check.
-            response = case.call_and_validate(
-                base_url=str(server.address), excluded_checks=[schemathesis.checks.not_a_server_error]
-            )
-            assert response.status_code != 500
-        checked.add(case.path)
-
-    schemathesis.checks.load_all_checks()
-    document, checked = Client(application(Agent())).get("/openapi.json").json(), set()
-    few = settings(max_examples=15, phases=[Phase.explicit, Phase.generate], suppress_health_check=list(HealthCheck))
-    schema = schemathesis.openapi.from_dict(document)
-    for result in get_all_tests(schema=schema, test_func=check, settings=few, given_kwargs=None):
-        _, test_of_endpoint = result.ok()
-        test_of_endpoint()
-    assert checked == set(document["paths"])
+@pytest.mark.parametrize("world", WORLDS)
+def test_endpoints_match_openapi_document(server, agent, world, tmp_path):
+    if world is None:
+        agent.snapshot = None
+    else:
+        agent.saw(world)
+    # As a command, because every pytest worker would spend seconds on importing the library.
+    command = [Path(sys.executable).with_name("schemathesis"), "run", f"{str(server.address).rstrip('/')}/openapi.json"]
+    # 503 is a documented response here. An undocumented status, such as 500, fails a different check.
+    options = ["--exclude-checks=not_a_server_error", "--max-examples=15", "--generation-deterministic"]
+    done = subprocess.run([*command, *options], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert re.search(r"Selected: (\d+)/\1\s+Tested: \1\b", done.stdout), done.stdout

@@ -13,8 +13,8 @@ import yaml
 from dpu_operator.commands.gather.plan.redaction import Redaction, decoded, secret_values
 from dpu_operator.commands.gather.plan.secret_patterns import names_a_secret
 from dpu_operator.plan.objects import manifest, scripts
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.gather import planted
-from tests.unit.operator.commands.matrix import exhaustive_except
 from tools import yamlfiles
 from tools.programs import directories
 

@@ -22,9 +22,9 @@ from dpu_operator.model.kinds import (
 )
 from dpu_operator.model.objects import Ref
 from dpu_shared.node_report import State
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj, port
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, gateway, mac_of, pod
-from tests.unit.operator.commands.matrix import exhaustive_except
 from tests.unit.operator.test_cli import CONFIG as RESOURCE_FILE
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import neighbours, sriov_operator, workers

@@ -6,9 +6,9 @@ from dpu_operator.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import SRIOV_POLICY
 from dpu_operator.model.objects import RESOURCE_ANNOTATION
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.clusters import obj, policy, port
 from tests.unit.operator.commands.hosts.transition.world import HOST, mac_of
-from tests.unit.operator.commands.matrix import exhaustive_except
 from tests.unit.operator.stage import network_attachment
 
 COUNT = "mgmt-port-resource-count"

@@ -9,9 +9,9 @@ from dpu_operator.hosts.plan.names import ATTACHMENT_REF, OFFLOAD_REF, SRIOV_CON
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.kinds import MACHINE_CONFIG, POD, SERVICE_ACCOUNT
 from dpu_operator.model.objects import ref_of
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.clusters import obj, policy
 from tests.unit.operator.commands.hosts.transition.world import HOST
-from tests.unit.operator.commands.matrix import exhaustive_except
 from tests.unit.operator.test_cli import CONFIG
 
 

@@ -13,9 +13,9 @@ from dpu_operator.hosts import rollout
 from dpu_operator.hosts.plan.names import HOSTS_REF
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, NODE, POD, SRIOV_NODE_STATE
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import SHOP, pod
-from tests.unit.operator.commands.matrix import exhaustive_except
 from tools.lab.cluster import mco_rules
 from tools.lab.cluster.client import name_of
 from tools.lab.hosts import workers

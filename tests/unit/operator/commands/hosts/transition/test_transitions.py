@@ -8,9 +8,9 @@ from dpu_operator.hosts.plan.changes import changes
 from dpu_operator.hosts.plan.names import HOSTS_REF
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.model.kinds import DISRUPTION_BUDGET
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
-from tests.unit.operator.commands.matrix import exhaustive_except
 from tests.unit.operator.test_cli import CONFIG
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import workers

@@ -8,8 +8,8 @@ from dpu_operator.hosts.verify.plan import Check
 from dpu_operator.kube.user_errors import ClusterUnreachableError
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_shared.errors import UserError
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.transition.world import HOST
-from tests.unit.operator.commands.matrix import exhaustive_except
 
 ALL = ("hand-over", "--all")
 DEAD_NODE_PORT = [CheckLine(Check.NODE_PORT, CheckResult.FAILED, "Timed out.")]

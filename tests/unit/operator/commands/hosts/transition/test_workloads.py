@@ -19,10 +19,10 @@ from dpu_operator.model.kinds import (
     VOLUME,
     VOLUME_CLAIM,
 )
+from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj
 from tests.unit.operator.commands.hosts.transition.test_checks import findings
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
-from tests.unit.operator.commands.matrix import exhaustive_except
 from tools.lab.hosts.workers import NETWORK_LABEL
 
 ALL = ("hand-over", "--all")
