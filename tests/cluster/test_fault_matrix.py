@@ -22,7 +22,7 @@ from tests.cluster.test_root_cause import dpus_revoked
 from tests.unit.agent import worlds
 from tests.unit.cards import card
 from tools.lab.cluster import mco_rules
-from tools.lab.cluster.client import name_of, namespace_of
+from tools.lab.cluster.client import annotations_of, name_of, namespace_of
 from tools.lab.kubelets import faults, simulated_nodes
 from tools.lab.kubelets.runner import start_kubelets, stop_kubelets
 from tools.lab.lab import DPUS
@@ -177,7 +177,7 @@ def repair(stage):
     simulated_nodes.add_nodes(infra, [simulated_nodes.dpu_node(DPU, "198.51.100.32")])
     faults.set_node_ready(infra, DPU, ready=True)
     for admin in (infra, tenant):
-        for pod in (each for each in admin.list("v1/Pod") if faults.FAIL in mco_rules.annotations(each)):
+        for pod in (each for each in admin.list("v1/Pod") if faults.FAIL in annotations_of(each)):
             admin.delete("v1/Pod", name_of(pod), namespace_of(pod), grace=0)
     health.repair(stage)
     health.start_and_wait(stage)

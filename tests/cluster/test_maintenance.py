@@ -16,7 +16,7 @@ from dpu_shared.steps import Disruption
 from tests.cluster import health, root_cause
 from tests.cluster.test_conditions import report
 from tools.lab.cluster import mco_rules
-from tools.lab.cluster.client import ApiError, is_ready, name_of
+from tools.lab.cluster.client import ApiError, annotations_of, is_ready, name_of
 from tools.lab.cluster.writegate import WriteGate
 from tools.lab.kubelets.runner import start_kubelets, stop_kubelets
 from tools.lab.lab import DPUS
@@ -409,7 +409,7 @@ def test_deletion_drains_hosts_one_at_a_time(restore_labels):
 
 
 def _configuration(stage, dpu):
-    return mco_rules.annotations(stage.lab.infra.admin.get("v1/Node", dpu))[mco_rules.CURRENT]
+    return annotations_of(stage.lab.infra.admin.get("v1/Node", dpu))[mco_rules.CURRENT]
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from dpu_shared import host_config
 from tests.cluster import health
 from tests.cluster.test_conditions import report
 from tools.lab.cluster import mco, mco_rules
+from tools.lab.cluster.client import annotations_of
 from tools.lab.lab import DPUS, POOL
 from tools.lab.stage import AGENT_IMAGE, CONFIG
 
@@ -42,7 +43,7 @@ def test_stalled_update_lists_pending_machines(stage):
     admin = stage.lab.infra.admin
 
     def works():
-        return mco_rules.annotations(admin.get("v1/Node", "dpu-0")).get(mco_rules.STATE) == "Working"
+        return annotations_of(admin.get("v1/Node", "dpu-0")).get(mco_rules.STATE) == "Working"
 
     # A machine that is still working on an update does not count as updated. The change to NodesMapped proves that the
     # operator has reconciled since.

@@ -5,7 +5,7 @@ import pytest
 from dpu_operator.model.objects import FINALIZER
 from tests.cluster import health
 from tools.lab.cluster import mco, mco_rules
-from tools.lab.cluster.client import name_of
+from tools.lab.cluster.client import annotations_of, name_of
 from tools.lab.lab import DPUS, POOL
 from tools.lab.stage import CONFIG, config
 
@@ -77,7 +77,7 @@ def test_removal_waits_for_the_machines(stage):
     stage.lab.mco.resume()
     wait_gone(stage)
     for node in DPUS:
-        current = mco_rules.annotations(admin.get("v1/Node", node))[mco_rules.CURRENT]
+        current = annotations_of(admin.get("v1/Node", node))[mco_rules.CURRENT]
         used = admin.get(health.MACHINE_CONFIG, current)["spec"]["config"]["storage"]["files"]
         assert [each["path"] for each in used] == ["/etc/lab-worker"]
 

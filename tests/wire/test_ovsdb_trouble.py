@@ -24,6 +24,8 @@ from tools.programs import processes
 from tools.programs.ovs_server import TIMEOUT, ovs_server
 from tools.programs.waiting import eventually
 
+pytestmark = pytest.mark.exhaustive
+
 ROOT = Path(__file__).parents[2]
 IMPATIENCE = 0.3
 """The timeout of a call, in seconds, in tests where the server does not respond."""
@@ -151,7 +153,6 @@ def test_replaced_database_is_read_again(server, connect):
     assert [port.name for port in database.read().bridges[0].ports] == ["br-ex", "p7"]
 
 
-@pytest.mark.exhaustive
 def test_hanging_server_times_out(server, connect):
     warm, cold = connect(server.remote, IMPATIENCE), connect(server.remote, IMPATIENCE)
     eventually(lambda: reads(warm))
@@ -163,7 +164,6 @@ def test_hanging_server_times_out(server, connect):
     eventually(lambda: reads(warm) and reads(cold))
 
 
-@pytest.mark.exhaustive
 def test_slow_loading_is_not_a_timeout(server, connect, monkeypatch):
     """Simulates a slow core: the first messages take about nine reads, and so longer than the timeout."""
     feed = ovs.json.Parser.feed
@@ -361,7 +361,6 @@ def test_unused_columns_do_not_wake_watchers(server, connect):
         assert events.count == quiet + (column == "ofport")
 
 
-@pytest.mark.exhaustive
 def test_burst_of_changes_leaks_no_memory(server, connect):
     database, events = connect(server.remote), Events()
     database.watch(events)

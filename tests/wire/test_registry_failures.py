@@ -27,6 +27,8 @@ from tools.images.registry_server import (
 )
 from tools.programs.waiting import until
 
+pytestmark = pytest.mark.exhaustive
+
 TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""
 ENDLESS = 64 * 1024 * 1024
@@ -184,7 +186,6 @@ async def test_endless_response_is_cut_off(transport, rogue, host):
         assert sum(sent) < ENDLESS
 
 
-@pytest.mark.exhaustive
 async def test_decompression_bomb_is_rejected(transport, rogue, host, monkeypatch):
     monkeypatch.setattr(release, "UNPACKED_LIMIT", 8 * 1024 * 1024)
     rogue.image("x", layers=[gzip.compress(b"\0" * 512 + bytes(32 * 1024 * 1024))])

@@ -2,6 +2,7 @@
 
 from tests.ovn.real.worker import DPU_HOST, Worker
 from tools.lab.cluster import mco, mco_rules
+from tools.lab.cluster.client import annotations_of
 from tools.lab.hosts import neighbours, sriov_operator
 from tools.lab.kubelets import kubelet
 
@@ -24,7 +25,7 @@ class Host(Worker):
         """Finish an update as the machine-config-daemon does."""
         tenant = self._cluster.tenant
         node = tenant.get("v1/Node", self.name)
-        notes = mco_rules.annotations(node)
+        notes = annotations_of(node)
         if notes.get(mco_rules.STATE) == "Working" and notes[mco_rules.DRAINED] == notes[mco_rules.DRAIN]:
             self.boot(open_vswitch=neighbours.has_switch(tenant, node, mco_rules.DESIRED))
             self._report()

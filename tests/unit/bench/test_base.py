@@ -12,6 +12,8 @@ from tools.bench import run
 from tools.bench.__main__ import main
 from tools.programs import directories
 
+pytestmark = pytest.mark.exhaustive
+
 MAKEFILE = f"setup:\n\tmkdir -p .venv/bin && ln -s {sys.executable} .venv/bin/python\n"
 BENCH = """\
 import argparse, json, os, pathlib, signal, sys, time

@@ -19,7 +19,7 @@ import yaml
 
 from tools.lab.cluster import daemon_rules
 from tools.lab.cluster import mco_rules as rules
-from tools.lab.cluster.client import ApiError, Client, Object, name_of
+from tools.lab.cluster.client import ApiError, Client, Object, annotations_of, name_of
 from tools.lab.cluster.informer import CONNECTION_ERRORS, Informer
 from tools.lab.cluster.kubeconfig import Access
 
@@ -203,7 +203,7 @@ class MachineConfigOperator:
             return moved
         room = rules.room(pool, moved)
         for index, item in enumerate(moved):
-            behind = rules.annotations(item).get(rules.DESIRED) != target
+            behind = annotations_of(item).get(rules.DESIRED) != target
             if behind and room > 0 and not rules.node_unavailable(item):
                 moved[index] = self._note(item, {rules.DESIRED: target})
                 room -= 1
@@ -211,7 +211,7 @@ class MachineConfigOperator:
 
     def _step(self, item: Object, target: str | None, pool: str, settings: Settings) -> Object:
         """Take the daemon's next step on one node."""
-        notes = rules.annotations(item)
+        notes = annotations_of(item)
         current, desired = notes.get(rules.CURRENT), notes.get(rules.DESIRED)
         message = dict(settings.degrade).get(name_of(item))
         if message is not None:
@@ -226,7 +226,7 @@ class MachineConfigOperator:
 
     def _update(self, item: Object, pool: str, settings: Settings) -> Object:
         """Take the next step of an update on a node that is drained, or whose drain has not been requested yet."""
-        notes, configs = rules.annotations(item), self._configs.items()
+        notes, configs = annotations_of(item), self._configs.items()
         current, desired, state = notes[rules.CURRENT], notes[rules.DESIRED], notes.get(rules.STATE)
         try:
             masks = daemon_rules.update(daemon_rules.masks_of(item), configs.get(current), configs.get(desired))
@@ -256,7 +256,7 @@ class MachineConfigOperator:
 
     def _drained(self, item: Object, settings: Settings) -> Object:
         """Try to drain a node if the next attempt is due."""
-        name, notes = name_of(item), rules.annotations(item)
+        name, notes = name_of(item), annotations_of(item)
         began = self._draining.setdefault(name, time.monotonic())
         if self._passed((name, "drain"), 0) and self._drain(item, settings.drain_again):
             del self._draining[name]

@@ -11,7 +11,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from tools.lab.cluster.client import Object, name_of
+from tools.lab.cluster.client import Object, annotations_of, name_of
 
 PREFIX = "machineconfiguration.openshift.io"
 CURRENT, DESIRED, STATE, REASON = (f"{PREFIX}/{name}" for name in ("currentConfig", "desiredConfig", "state", "reason"))
@@ -168,10 +168,6 @@ def target_config(pool: Object) -> str | None:
     return name
 
 
-def annotations(item: Object) -> dict[str, str]:
-    return item["metadata"].get("annotations") or {}
-
-
 def node_ready(item: Object) -> bool:
     """Return whether a node counts towards readyMachineCount: it is Ready and not cordoned."""
     conditions = {each["type"]: each["status"] for each in item.get("status", {}).get("conditions") or []}
@@ -181,13 +177,13 @@ def node_ready(item: Object) -> bool:
 
 def relevant_fields(item: Object) -> object:
     """Return the fields of a node that these rules use, so that agent heartbeats do not trigger a reconcile."""
-    notes = {name: text for name, text in annotations(item).items() if name.startswith((PREFIX, REAL))}
+    notes = {name: text for name, text in annotations_of(item).items() if name.startswith((PREFIX, REAL))}
     return item["metadata"].get("labels"), notes, node_ready(item)
 
 
 def node_done(item: Object, target: str | None = None) -> bool:
     """Return whether a node reports that it runs its desired configuration, which must be `target` if given."""
-    notes = annotations(item)
+    notes = annotations_of(item)
     same = notes.get(CURRENT) == notes.get(DESIRED) and notes.get(STATE) == "Done"
     same = same and notes.get(CURRENT_IMAGE) == notes.get(DESIRED_IMAGE)
     return same and notes.get(CURRENT) is not None and target in {None, notes.get(DESIRED)}
@@ -235,7 +231,7 @@ def status(pool: Object, nodes: Sequence[Object], render_error: str | None) -> O
     updated = [item for item in nodes if node_done(item, target)]
     ready = [item for item in updated if node_ready(item)]
     unavailable = [item for item in nodes if node_unavailable(item)]
-    degraded = [item for item in nodes if annotations(item).get(STATE) in Failing]
+    degraded = [item for item in nodes if annotations_of(item).get(STATE) in Failing]
     everywhere = target is not None and len(ready) == len(updated) == len(nodes) and not unavailable
     fresh: Object = {
         "observedGeneration": pool["metadata"]["generation"],
@@ -261,7 +257,7 @@ def _conditions(
     if paused:
         updating = f"Pool is paused; will not update to {target}"
     degraded_nodes = ", ".join(
-        f'Node {name_of(item)} is reporting: "{annotations(item).get(REASON, "")}"' for item in degraded
+        f'Node {name_of(item)} is reporting: "{annotations_of(item).get(REASON, "")}"' for item in degraded
     )
     count = f"{len(degraded)} nodes are reporting degraded status on sync" if degraded else ""
     render = f"Failed to render configuration for pool {name_of(pool)}: {render_error}" if render_error else ""

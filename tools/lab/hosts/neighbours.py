@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from tools.lab.cluster import daemon_rules, mco, mco_rules
-from tools.lab.cluster.client import Client, Object, is_ready, name_of, namespace_of
+from tools.lab.cluster.client import Client, Object, annotations_of, is_ready, name_of, namespace_of
 from tools.lab.hosts import ovnkube, sriov_operator
 from tools.lab.hosts.workers import NETWORK_LABEL, daemon_set_pod
 from tools.lab.kubelets import faults, kubelet
@@ -41,7 +41,7 @@ def step(tenant: Client, infra: Client, hosts: Collection[str], *, only_cordoned
             continue
         if name_of(node) not in hosts:
             _run_workloads(tenant, node, has_network=True)
-        elif not is_silent(node) and mco_rules.CURRENT in mco_rules.annotations(node):
+        elif not is_silent(node) and mco_rules.CURRENT in annotations_of(node):
             serving = next((pod for pod in dpu_pods if pod.variables.get("TENANT_K8S_NODE") == name_of(node)), None)
             _run_host(tenant, infra, node, serving, gated=gated)
 
@@ -53,7 +53,7 @@ def is_silent(node: Object) -> bool:
 
 def has_switch(tenant: Client, node: Object, annotation: str = mco_rules.CURRENT) -> bool:
     """Return whether Open vSwitch runs on a host with the configuration that this annotation names."""
-    config = tenant.find(mco.CONFIG, mco_rules.annotations(node)[annotation])
+    config = tenant.find(mco.CONFIG, annotations_of(node)[annotation])
     return daemon_rules.starts("openvswitch.service", config, daemon_rules.masks_of(node))
 
 
@@ -70,8 +70,8 @@ def _run_host(tenant: Client, infra: Client, node: Object, serving: _DpuPod | No
     served = False
     if serving is not None:
         failure = ovnkube.start_on_dpu(tenant, node, infra.get("v1/Node", serving.dpu), serving.variables)
-        served = failure is None and faults.FAIL not in mco_rules.annotations(serving.pod)
-        if faults.FAIL not in mco_rules.annotations(serving.pod):
+        served = failure is None and faults.FAIL not in annotations_of(serving.pod)
+        if faults.FAIL not in annotations_of(serving.pod):
             kubelet.report_pod(infra, serving.pod, failure)
     failure = None if uses_dpu else ovnkube.start_full(tenant, node, has_switch=switch)
     reaches_services = served if uses_dpu else failure is None

@@ -1,7 +1,7 @@
 """A stand-in for the SR-IOV network operator. The paths are those of openshift/sriov-network-operator, release-4.22."""
 
 from tools.lab.cluster import mco_rules
-from tools.lab.cluster.client import Client, Object, name_of
+from tools.lab.cluster.client import Client, Object, annotations_of, name_of
 from tools.lab.hosts.workers import SRIOV, daemon_set_pod
 from tools.lab.kubelets import kubelet
 
@@ -46,8 +46,8 @@ def run_device_plugin(api: Client, node: Object, *, gated: bool, reaches_service
     if not policies:
         return {}
     pod = daemon_set_pod(api, SRIOV, PLUGIN, name_of(node))
-    boot = f"{node['status']['nodeInfo']['bootID']} {mco_rules.annotations(node).get(mco_rules.CURRENT)}"
-    if mco_rules.annotations(pod).get(_STARTED_IN_BOOT) != boot:
+    boot = f"{node['status']['nodeInfo']['bootID']} {annotations_of(node).get(mco_rules.CURRENT)}"
+    if annotations_of(pod).get(_STARTED_IN_BOOT) != boot:
         if gated and not reaches_services:
             error = "failed to set annotation on pod: dial tcp 172.30.0.1:443: i/o timeout"
             kubelet.report_pod(api, pod, kubelet.Failure(error, _INIT_CONTAINER, init=True))

@@ -11,6 +11,8 @@ from tools.lab.cluster import daemon_rules, mco_rules
 from tools.lab.cluster.client import is_ready
 from tools.lab.hosts import neighbours, workers
 
+pytestmark = pytest.mark.exhaustive
+
 TAINT = {"key": "dpu.openshift.io/host", "effect": "NoSchedule"}
 
 
@@ -97,7 +99,7 @@ def test_take_back_with_the_mask_is_rejected_before_prepare(served_with_mask, co
 
 @pytest.mark.parametrize(
     "degraded",
-    [False, pytest.param(True, marks=pytest.mark.exhaustive)],
+    [False, True],
     ids=["served", "degraded by an earlier take-back"],
 )
 def test_take_back_removes_the_mask_and_the_dpus_id(served_with_mask, command, degraded):
@@ -119,7 +121,6 @@ def test_degraded_host_can_be_handed_over_again(served_with_mask, command):
     served_with_mask.assert_served()
 
 
-@pytest.mark.exhaustive
 def test_take_back_after_unmasking_by_hand(served_with_mask, command):
     served_with_mask.annotate(HOST, {daemon_rules.MASKS: None})
     reboot_by_label(served_with_mask, None)
@@ -127,7 +128,6 @@ def test_take_back_after_unmasking_by_hand(served_with_mask, command):
     served_with_mask.assert_own_network()
 
 
-@pytest.mark.exhaustive
 def test_take_back_of_a_stuck_hand_over_keeps_the_hosts_id(masked, command):
     command.confirmed("prepare", code=0)
     assert "chassis-del" not in command.take_back().out

@@ -26,7 +26,7 @@ from tests.unit.operator.hostile_kubeconfigs import with_cluster
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import example_config
 from tools.lab.cluster import daemon_rules, mco, mco_rules
-from tools.lab.cluster.client import is_ready, name_of
+from tools.lab.cluster.client import annotations_of, is_ready, name_of
 from tools.lab.hosts import neighbours, workers
 from tools.lab.kubelets import faults
 
@@ -310,7 +310,7 @@ class World(Clusters):
             wanted = mco_rules.desired_state(self.api.get(mco.POOL, name), *layers)
             room = 0 if pools[name]["spec"].get("paused") or not wanted else mco_rules.room(pools[name], members)
             for node in members:
-                notes = mco_rules.annotations(node)
+                notes = annotations_of(node)
                 if mco_rules.CURRENT not in notes:
                     self.annotate(name_of(node), mco.done(name_of(target)))
                 elif any(notes.get(current) != notes.get(desired) for current, desired in _UPDATED):
@@ -320,7 +320,7 @@ class World(Clusters):
                     room -= 1
 
     def _daemon(self, node, configs):
-        name, notes = name_of(node), mco_rules.annotations(node)
+        name, notes = name_of(node), annotations_of(node)
         current, desired = notes[mco_rules.CURRENT], notes[mco_rules.DESIRED]
         if neighbours.is_silent(node):
             return
