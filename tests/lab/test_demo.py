@@ -23,6 +23,7 @@ STORY = (
     r"names: \[dpu-host-0, dpu-host-1, dpu-host-2\]",
     "3 of 3 DPUs run the operator's MachineConfig",
     r"Event: dpu-0 provides the network of dpu-host-0\.",
+    "HostsRolledOut is True: 3 of 3 hosts done",
     *(rf"tenant-1/cluster +dpu-{number} +dpu-host-{number} +Ready +Ready" for number in range(3)),
     r"pod default/web-\S+ runs on dpu-host-\d",
     r"First cause: dpu-1: The uplink of br-ex has no link",
@@ -67,13 +68,13 @@ def run(tmp_path):
     assert made.remaining_processes() == []
 
 
-def test_demo_tells_its_story_and_cleans_up(run):
+def test_demo_shows_its_story_and_cleans_up(run):
     with run.start() as process:
         text = process.communicate()[0]
     assert process.returncode == 0, text
     assert re.search(".*".join(STORY), text, re.DOTALL), text
     lines = [line for line in text.splitlines() if not re.match(r" +\d+ s  ", line)]  # without progress
-    assert len(lines) <= 72, "it fits on two screens"
+    assert len(lines) <= 75, "it fits on two screens"
     assert max(map(len, lines)) <= 120
     assert list(run.tmp.iterdir()) == []
 

@@ -163,6 +163,7 @@ def _follow_hand_over(stage: Stage, steps: Steps) -> None:
 
     with steps.waiting("handing the hosts over"):
         stage.wait(finished, "the hosts to be handed over", timeout=120)
+    steps.say(f"HostsRolledOut is True: {stage.conditions(SPACE)['HostsRolledOut']['message']}")
     wait(stage, steps, "OvnKubeReady")
 
 
