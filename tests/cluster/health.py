@@ -13,6 +13,7 @@ from tools.lab.cluster.client import ApiError, name_of
 from tools.lab.lab import DPUS, POOL
 from tools.lab.stage import CONFIG, INFRA_OVNKUBE, PODS_SECRET, SECRET, config
 from tools.lab.tenant.credentials import PODS
+from tools.lab.tenant.tenant import NAMESPACE
 
 WANTED = {
     "MachineConfigApplied": "True",
@@ -121,6 +122,9 @@ def start_and_wait(stage, timeout=60):
     else:
         stage.wait(lambda: _restored(admin), "the spec of tenant-1/cluster to be restored")
     wait_healthy(stage, timeout)
+    # No condition shows that a copy has yet to follow what `repair` restored in the tenant.
+    source = stage.lab.tenant.admin.get("v1/ConfigMap", "ovnkube-config", NAMESPACE)["data"]
+    stage.wait(lambda: admin.get("v1/ConfigMap", "ovnkube-config", "tenant-1")["data"] == source, "a current copy")
 
 
 def _restored(admin):
