@@ -2,7 +2,6 @@
 
 import re
 import shlex
-import shutil
 import subprocess
 
 import pytest
@@ -10,8 +9,7 @@ import pytest
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_shared.errors import UserError
 from tests.unit.operator.hostile_kubeconfigs import CA, MARK, b64, good, with_cluster, with_top, written
-
-pytestmark = pytest.mark.skipif(not shutil.which("kubectl"), reason="this machine has no kubectl")
+from tools.programs import binaries
 
 
 def lost(kind):
@@ -27,7 +25,9 @@ def after_command(remedy, folder, text):
     (command,) = re.findall(r"`([^`]+)`", remedy)
     kind = re.search(r"--(cluster|user)=<name>", command)
     command = command.replace("<name>", f"{kind[1]}-{MARK}") if kind else command
-    args = shlex.split(command)
+    program, *args = shlex.split(command)
+    assert program == "kubectl"
+    args.insert(0, binaries.path(program))
     if args[2] == "use-context":
         args.append(f"context-{MARK}")
     done = subprocess.run([*args, "--kubeconfig", str(file)], capture_output=True, text=True, timeout=60, check=True)

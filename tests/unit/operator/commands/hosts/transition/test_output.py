@@ -9,6 +9,7 @@ import pytest
 
 from dpu_operator.hosts import rollout
 from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
+from dpu_operator.hosts.plan.steps import pod_status
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
@@ -46,6 +47,18 @@ def test_wait_quotes_the_dpus_ovnkube(world, command):
         "Waiting for pod tenant-1/ovnkube-node-0 on dpu-0 to be ready. "
         'Container ovnkube-controller exited with code 1: "invalid encap IP".'
     )
+
+
+@pytest.mark.parametrize(
+    ("kind", "state", "message"),
+    [
+        ("containerStatuses", {"waiting": {"reason": "ErrImagePull", "message": "denied"}}, 'ErrImagePull: "denied".'),
+        ("initContainerStatuses", {"running": {"startedAt": "2026-01-01T00:00:00Z"}}, "ovn is still running."),
+        ("containerStatuses", {"running": {}}, "Container ovn is not ready yet."),
+    ],
+)
+def test_wait_describes_a_container_that_has_not_exited(kind, state, message):
+    assert pod_status({"status": {kind: [{"name": "ovn", "state": state}]}}).endswith(message)
 
 
 def test_wait_quotes_the_device_plugin(world, command):
