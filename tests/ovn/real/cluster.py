@@ -15,7 +15,7 @@ from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import ApiError
 from tools.lab.cluster.openshift import Definitions
 from tools.lab.cluster.proxy import ProxyThread
-from tools.lab.demo_steps import report_ready
+from tools.lab.demo_steps import report
 from tools.lab.hosts import workers
 from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage, config
@@ -226,7 +226,7 @@ class Cluster:
         self._config_file.write_text(json.dumps(resource))
         self.infra.create(resource)
         self.stage.wait_condition("MachineConfigApplied", "True")
-        report_ready(self.lab, self.stage, [DPU])
+        report(self.lab, self.stage, [DPU])
 
 
 def _definition(api_version, plural, kind, scope):
