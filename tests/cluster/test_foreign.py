@@ -132,7 +132,6 @@ def test_foreign_object_with_our_name_is_kept_and_reported(scenario, foreign):
 
 
 @pytest.mark.parametrize("foreign", SECRETS, ids=str)
-@pytest.mark.exhaustive
 def test_foreign_secret_is_kept_and_reported(central, foreign):
     _assert_kept_and_reported(central, foreign)
 
