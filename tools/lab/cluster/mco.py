@@ -27,6 +27,7 @@ NAMESPACE = "openshift-machine-config-operator"
 SETTINGS_NAME = "dpu-lab-mco"
 POOL = f"{rules.PREFIX}/v1/MachineConfigPool"
 CONFIG = f"{rules.PREFIX}/v1/MachineConfig"
+KUBELET_CONFIG = f"{rules.PREFIX}/v1/KubeletConfig"
 
 
 @dataclass(frozen=True)
@@ -86,6 +87,11 @@ class Control:
     def resume(self) -> None:
         """Reset all settings and faults. Stalled updates continue and degraded nodes recover."""
         self._admin.apply(_settings_config_map({}))
+
+    def restart_controller(self) -> None:
+        """Do what the machine-config-controller does when it starts."""
+        for each in rules.generated_at_start(self._admin.list(POOL), self._admin.list(KUBELET_CONFIG)):
+            self._admin.apply(each)
 
     def pause(self, pool: str, *, paused: bool = True) -> None:
         """Set `spec.paused` on a pool, as an administrator would."""
@@ -315,10 +321,12 @@ def pool(name: str, node_selector: Object, roles: list[str]) -> Object:
     selector: Object = {"matchExpressions": [{"key": rules.ROLE, "operator": "In", "values": roles}]}
     if roles == ["worker"]:
         selector = {"matchLabels": {rules.ROLE: "worker"}}
+    # The labels of a built-in pool (manifests/worker.machineconfigpool.yaml).
+    labels = {f"{rules.PREFIX}/mco-built-in": "", f"pools.operator.{rules.PREFIX}/worker": ""}
     return {
         "apiVersion": f"{rules.PREFIX}/v1",
         "kind": "MachineConfigPool",
-        "metadata": {"name": name},
+        "metadata": {"name": name, **({"labels": labels} if name == "worker" else {})},
         "spec": {"machineConfigSelector": selector, "nodeSelector": node_selector},
     }
 

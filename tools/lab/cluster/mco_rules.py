@@ -8,8 +8,9 @@ import datetime as dt
 import functools
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
+from urllib.parse import quote
 
 from tools.lab.cluster.client import Object, annotations_of, name_of
 
@@ -21,6 +22,7 @@ ROLE = f"{PREFIX}/role"
 REAL = "dpu-lab.invalid/real-machine"
 """Node annotation: a real machine backs this node, so its updates are not simulated."""
 IGNITION = "3.5.0"
+KUBELET_CONF, KUBELET_DEFAULTS = "/etc/kubernetes/kubelet.conf", {"maxPods": 250}
 ACCEPTED = ("2.2.", "3.0.", "3.1.", "3.2.", "3.3.", "3.4.", "3.5.")
 UNITS = (
     ".service", ".socket", ".device", ".mount", ".automount", ".swap", ".target", ".path", ".timer", ".snapshot",
@@ -76,7 +78,10 @@ def members(pools: Mapping[str, Object], nodes: Mapping[str, Object]) -> dict[st
 
 
 def sources(pool: Object, configs: Mapping[str, Object]) -> list[Object]:
-    """Return the MachineConfigs that a pool merges, in order: those of `worker` by name, then the others by name."""
+    """Return the MachineConfigs that a pool merges, in order: those of `worker` by name, then the others by name.
+
+    This is `MergeMachineConfigs` in pkg/controller/common/helpers.go.
+    """
     wanted = [
         item
         for item in configs.values()
@@ -84,6 +89,30 @@ def sources(pool: Object, configs: Mapping[str, Object]) -> list[Object]:
         and selects(pool["spec"].get("machineConfigSelector"), item["metadata"].get("labels") or {})
     ]
     return sorted(wanted, key=lambda item: (item["metadata"]["labels"].get(ROLE) != "worker", name_of(item)))
+
+
+def generated_at_start(pools: Sequence[Object], kubelet_configs: Sequence[Object]) -> Iterator[Object]:
+    """Yield the MachineConfigs with a kubelet.conf that the controller generates when it starts, as in each upgrade.
+
+    Every pool gets the defaults (`syncFeatureHandler` in pkg/controller/kubelet-config/kubelet_config_features.go), and
+    one more for each KubeletConfig that selects its labels (`getPoolsForKubeletConfig` in that folder). The controller
+    does not watch pools, so until then a new custom pool has only the workers' files.
+    """
+    for pool in pools:
+        name, labels = name_of(pool), pool["metadata"].get("labels") or {}
+        selecting = [each for each in kubelet_configs if selects(each["spec"].get("machineConfigPoolSelector"), labels)]
+        files = {f"98-{name}-generated-kubelet": KUBELET_DEFAULTS}
+        for number, each in enumerate(selecting):
+            suffix = f"-{number}" if number else ""
+            files[f"99-{name}-generated-kubelet{suffix}"] = KUBELET_DEFAULTS | each["spec"]["kubeletConfig"]
+        for config, settings in files.items():
+            file = {"path": KUBELET_CONF, "mode": 0o644, "contents": {"source": f"data:,{quote(json.dumps(settings))}"}}
+            yield {
+                "apiVersion": f"{PREFIX}/v1",
+                "kind": "MachineConfig",
+                "metadata": {"name": config, "labels": {ROLE: name}},
+                "spec": {"config": {"ignition": {"version": IGNITION}, "storage": {"files": [file]}}},
+            }
 
 
 def problem(config: Object) -> str | None:

@@ -12,6 +12,13 @@ _INIT_CONTAINER = f"{PLUGIN}-init"
 _STARTED_IN_BOOT = "dpu-lab.invalid/started-in-boot"
 
 
+def settings(**spec: object) -> Object:
+    """Return the SriovOperatorConfig that OpenShift's manual has the administrator create, with more fields."""
+    api_version, _, kind = CONFIG.rpartition("/")
+    own = {"enableInjector": True, "enableOperatorWebhook": True, "logLevel": 2, **spec}
+    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "default", "namespace": SRIOV}, "spec": own}
+
+
 def render_device_plugin(api: Client) -> bool:
     """Keep the device plugin's DaemonSet in line with the feature gate, and return whether it has its init container.
 

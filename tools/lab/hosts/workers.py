@@ -21,6 +21,7 @@ ATTACHMENT = "k8s.cni.cncf.io/v1/NetworkAttachmentDefinition"
 
 _TYPES = Path(__file__).with_name("types")
 _POOLS = tuple(file for file in openshift.INFRA_FILES if "_machineconfigs." in file or "_machineconfigpools-" in file)
+_KUBELET_CONFIGS = "payload-manifests/crds/0000_80_machine-config_01_kubeletconfigs.crd.yaml"
 _DEFINITION = "apiextensions.k8s.io/v1/CustomResourceDefinition"
 
 
@@ -65,6 +66,20 @@ def as_worker(node: Object) -> Object:
     """Return the patch that leaves a Node as its own ovnkube would."""
     annotations = own_annotations(node) | dict.fromkeys((MGMT_PORT, DPU_HOST_ADDR))
     return {"metadata": {"labels": dict.fromkeys((NETWORK_LABEL, POOL_LABEL)), "annotations": annotations}}
+
+
+def as_joined(node: Object, config: str, labels: Iterable[str] = ()) -> Object:
+    """Return a host's Node as it registers after its first boot with this rendered configuration and these labels.
+
+    No ovnkube has run on it, and no controller has labelled it. The machine-config-daemon has written the annotations
+    that the machine-config-server put on its disk (`loadNodeAnnotations` in MCO's pkg/daemon/node.go).
+    """
+    own = {key: value for key, value in node["metadata"]["labels"].items() if "dpu" not in key}
+    metadata = {"name": name_of(node), "labels": own | dict.fromkeys(labels, ""), "annotations": mco.done(config)}
+    ready = {"type": "Ready", "status": "False", "reason": "KubeletNotReady", "message": "no CNI configuration file"}
+    allocatable = {key: value for key, value in node["status"].get("allocatable", {}).items() if "/" not in key}
+    status = node["status"] | {"conditions": [ready], "allocatable": allocatable, "capacity": allocatable}
+    return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {}, "status": status}
 
 
 def own_annotations(node: Object) -> dict[str, str]:
@@ -134,4 +149,4 @@ def mac_of(node: Object) -> str:
 
 def _definitions() -> openshift.Definitions:
     own = tuple(yamlfiles.everything(_TYPES))
-    return openshift.Definitions((*own, *openshift.Definitions.read(_POOLS).items))
+    return openshift.Definitions((*own, *openshift.Definitions.read((*_POOLS, _KUBELET_CONFIGS)).items))
