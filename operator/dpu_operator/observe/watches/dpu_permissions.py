@@ -1,10 +1,9 @@
 """Checks the permissions of the DPU pods' kubeconfig in the tenant."""
 
-import asyncio
 import dataclasses
 
 from dpu_operator.kube.budget import TenantBudget
-from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import Access
@@ -77,19 +76,4 @@ async def _refused(account: Permissions, nodes: tuple[str, ...]) -> tuple[str, .
 
 
 CHECK_INTERVAL = 900.0
-"""Seconds between checks that the pods' credential still works. It is long to keep the load on an idle tenant low."""
-
-
-async def until_refused(access: Access) -> None:
-    """Return when the tenant rejects the credential. An outage does not count."""
-    while True:
-        await asyncio.sleep(CHECK_INTERVAL)
-        try:
-            async with Cluster(access, budget=TenantBudget()) as cluster:
-                await cluster.version()
-        except ApiError as error:
-            if error.status == 401:
-                return
-        except ClusterError as error:
-            if isinstance(error, Unreachable) and error.untrusted:
-                return
+"""Seconds between checks for a revoked credential or a lost admission. It is long to spare an idle tenant."""

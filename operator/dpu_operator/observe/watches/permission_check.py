@@ -36,7 +36,7 @@ class PermissionCheck(Generic[N, R]):
         unknown: the value before the first result.
         on_change: called with the first result, and whenever it changes.
         check: queries the permissions.
-        refused: awaited once all permissions are granted; checks resume when it returns. If None, they stop.
+        interval: the seconds between checks once all permissions are granted. If None, they stop then.
 
     """
 
@@ -46,12 +46,12 @@ class PermissionCheck(Generic[N, R]):
         *,
         on_change: Callable[[], None],
         check: Callable[[Access, N], Awaitable[R]],
-        refused: Callable[[Access], Awaitable[None]] | None = None,
+        interval: float | None = None,
     ) -> None:
         self._result = self._unknown = unknown
         self._on_change = on_change
         self._check = check
-        self._refused = refused
+        self._interval = interval
         self._subject: tuple[str, N] | None = None
         self._has_result = False
         self._task: asyncio.Task[None] | None = None
@@ -103,8 +103,8 @@ class PermissionCheck(Generic[N, R]):
             self._notify(changed=self._result != before)
             if not done:
                 await asyncio.sleep(pause)
-            elif self._refused is not None:
-                await self._refused(access)
+            elif self._interval is not None:
+                await asyncio.sleep(self._interval)
             else:
                 return
 

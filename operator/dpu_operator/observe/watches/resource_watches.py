@@ -137,7 +137,7 @@ class ResourceWatches:
         self.tenant: TenantWatches | None = None
         notify = self._status_input_changed
         self._pod_permissions = PermissionCheck(
-            DpuPermissions(), on_change=notify, check=dpu_permissions.read, refused=dpu_permissions.until_refused
+            DpuPermissions(), on_change=notify, check=dpu_permissions.read, interval=dpu_permissions.CHECK_INTERVAL
         )
         self._drain_permissions = PermissionCheck(DrainPermissions(), on_change=notify, check=drain_permissions.read)
         self._dpu_cluster = PermissionCheck(

@@ -31,9 +31,6 @@ class Tenant:
     async def __aexit__(self, *_):
         closed.append(self.access)
 
-    async def version(self):
-        return self._result({})
-
     def _result(self, result):
         if "credential" in no:
             raise ApiError(401, "Unauthorized", "no")
@@ -56,7 +53,7 @@ no = set()
 
 def new_check(check=dpu_permissions.read, on_change=lambda: None):
     """The permission check for a resource's pods, configured as in `ResourceWatches`."""
-    return PermissionCheck(DpuPermissions(), on_change=on_change, check=check, refused=dpu_permissions.until_refused)
+    return PermissionCheck(DpuPermissions(), on_change=on_change, check=check, interval=dpu_permissions.CHECK_INTERVAL)
 
 
 @pytest.fixture(autouse=True)
@@ -126,6 +123,16 @@ async def test_revoked_credential_is_reported(monkeypatch):
     assert not feed.of(access()).complete
     no.clear()
     await until(lambda: feed.of(access()).accepted)
+    await feed.close()
+
+
+async def test_lost_admission_is_reported(monkeypatch):
+    monkeypatch.setattr(dpu_permissions, "CHECK_INTERVAL", 0.001)
+    feed = new_check()
+    feed.want(access(), RequiredPermissions(impersonate=True, nodes=("a",)))
+    await until(lambda: feed.of(access()).impersonate_nodes)
+    no.add("impersonate users/system:node:a")
+    await until(lambda: feed.of(access()).refused == ("system:node:a",))
     await feed.close()
 
 
