@@ -21,9 +21,11 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.leader import Leader
+from dpu_operator.kube.responses import without_managed_fields
 from dpu_operator.kube.transport import session_as
 from dpu_operator.model.kinds import MACHINE_CONFIG, OVN_KUBE_CONFIG, Kind, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, FINALIZER, Ref
+from dpu_operator.plan import field_owners
 from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.report.metrics import Metrics
 from dpu_operator.report.upgradeable import Upgradeable
@@ -332,6 +334,6 @@ class _Runner:
 
 def _plain(body: kopf.Body) -> dict[str, Any]:
     """Copy kopf's Body into a dict, because the Body is a live view that changes while it is read."""
-    return {key: value for key, value in body.items() if key != "metadata"} | {
-        "metadata": {k: v for k, v in body["metadata"].items() if k != "managedFields"}
-    }
+    config = dict(body.items()) | {"metadata": dict(body["metadata"])}
+    # They change with each write of the status, which would make every plan a complete one.
+    return config if field_owners.needs_release(config) else without_managed_fields(config)

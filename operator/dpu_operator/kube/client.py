@@ -116,9 +116,11 @@ class Cluster:
             response.content.set_exception(aiohttp.ClientConnectionError("the client was closed"))
         await self._transport.close()
 
-    async def get(self, ref: Ref) -> Obj:
-        """Return the object. Raise `ApiError` 404 if it does not exist."""
-        return await self._call("GET", paths.path(ref.kind, ref.namespace, ref.name))
+    async def get(self, ref: Ref, *, managed_fields: bool = False) -> Obj:
+        """Return the object, with its managedFields if they are wanted. Raise `ApiError` 404 if it does not exist."""
+        url = self._url(paths.path(ref.kind, ref.namespace, ref.name), "")
+        obj = await send_with_retries(self.access, lambda: self._call_once("GET", url, None, JSON))
+        return obj if managed_fields else without_managed_fields(obj)
 
     async def list(
         self,
@@ -349,7 +351,8 @@ class Cluster:
         self, method: str, path: str, query: str = "", *, body: Obj | None = None, content_type: str = JSON
     ) -> Obj:
         url = self._url(path, query)
-        return await send_with_retries(self.access, lambda: self._call_once(method, url, body, content_type))
+        obj = await send_with_retries(self.access, lambda: self._call_once(method, url, body, content_type))
+        return without_managed_fields(obj)
 
     async def _call_once(self, method: str, url: URL, body: Obj | None, content_type: str) -> Obj:
         data = None if body is None else _encode(body).encode()

@@ -89,7 +89,7 @@ def to_object(response: Response, *, secret: str) -> Obj:
     if not isinstance(parsed, dict):
         shown = one_line(response.content_type, secret=secret) or "none"
         raise Unreachable(f"the response is not a Kubernetes object (content type {shown})", sent=True)
-    return without_managed_fields(parsed)
+    return parsed
 
 
 def failed(response: Response, *, secret: str) -> ClusterError:
@@ -145,7 +145,7 @@ def _is_object(item: object, *, named: bool = True) -> TypeGuard[Obj]:
 
 
 def without_managed_fields(obj: Obj) -> Obj:
-    """Remove `metadata.managedFields`, which we never use and which is often half of the object."""
+    """Remove `metadata.managedFields`, which is often half of the object."""
     metadata = obj.get("metadata")
     if isinstance(metadata, dict):
         metadata.pop("managedFields", None)

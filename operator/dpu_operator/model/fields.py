@@ -48,6 +48,10 @@ def labels_of(obj: Obj) -> Obj:
     return labels if isinstance(labels, dict) else {}
 
 
+def annotations_of(obj: Obj) -> Obj:
+    return map_at(obj, "metadata", "annotations")
+
+
 def uid_of(obj: Obj) -> str:
     try:
         uid = obj["metadata"]["uid"]

@@ -460,12 +460,25 @@ class Reason(enum.StrEnum):
     MOVED_BY_COMMAND = ("MovedByCommand", Course.PLANNED,
         "a command or another OVNKubeConfig is moving a host, or has taken it back, so the operator leaves it alone",
         "follow the message")
+    HOST_CORDONED = ("HostCordoned", Course.PLANNED,
+        "an administrator or another controller has cordoned a host; other hosts do not wait for it",
+        "uncordon it when that work is finished")
+    HOSTS_INVALID = ("HostsInvalid", Course.PERSISTENT,
+        "a label in `spec.hosts` cannot work as written, so no hand-over starts", "correct it as the message says")
+    HOSTS_DRIFTED = ("HostsDrifted", Course.PERSISTENT,
+        "a setting that served hosts need has changed in the tenant, and the operator may not write it",
+        "follow the message before the hosts reboot")
+    FIELD_LEFT_OVER = ("FieldLeftOver", Course.PERSISTENT,
+        "`add-tenant` has set a field that the file in Git lacks; if it is in `spec.hosts`, no host starts",
+        "add it to the file, or run `add-tenant` with that file")
+    HOST_WARNING = ("HostWarning", Course.PERSISTENT,
+        "only in Events: a check has a warning, which stops no host", "read it in `status.hosts.checks`")
     HOST_CHECK_FAILED = ("HostCheckFailed", Course.PERSISTENT,
-        "a [check](hosts.md#checks) has failed or a permission is missing, so no further host starts",
+        "the remaining hosts fail a [check](hosts.md#checks), or a permission is missing",
         "fix the cause; the operator checks again within two minutes")
     HOST_MOVE_FAILED = ("HostMoveFailed", Course.PERSISTENT,
-        "a host has failed during its hand-over or take-back, so no further host starts",
-        "fix the cause, then increase `spec.hosts.attempt`")
+        "a host has failed during its hand-over or take-back; after a failed hand-over, no further one starts",
+        "fix the cause; after a failed verification, also increase `spec.hosts.attempt`")
     HOSTS_UNKNOWN = ("HostsUnknown", Course.TRANSIENT,
         "the tenant's Nodes can't be read, so no host moves",
         "wait; if it persists, see [TenantClusterApiServerUnreachable](#tenantclusterapiserverunreachable)")

@@ -185,7 +185,7 @@ class ApiServer:
         (self.node_events if "name" in meta else self.events).append(obj)
         return obj
 
-    async def get(self, ref):
+    async def get(self, ref, *, managed_fields=False):
         if self.read_gate is not None:
             await self.read_gate(ref)
         self._check("get", ref)

@@ -5,7 +5,7 @@ import dataclasses
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from dpu_operator.commands.add_tenant import endpoint, kubeconfigs, observe, plan, revocation
+from dpu_operator.commands.add_tenant import endpoint, kubeconfigs, observe, plan, resource, revocation
 from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
 from dpu_operator.commands.add_tenant.options import SetupOptions
@@ -28,12 +28,11 @@ from dpu_operator.model.kinds import NODE, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, Ref, ref_of
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.plan import cluster_identity
+from dpu_operator.plan.field_owners import MANAGER
 from dpu_operator.plan.tenant import token_renewal
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
-MANAGER = "dpu-operator-add-tenant"
-"""The field manager. It differs from the operator's, because an administrator owns what this command applies."""
 DAYS, DAYS_WITHOUT_RENEWAL = 90, 365
 
 
@@ -122,17 +121,17 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, opti
         with user_errors(infra, INFRA_PERMISSIONS):
             stored = await observe.stored_endpoints(infra_client, namespace, accounts)
             in_infra = await _changes(infra_client, setup.in_infra)
-            resource = await _resource_changes(infra_client, setup.resource, clusters.resource)
+            changed, unchanged = await resource.needed(infra_client, setup.resource, exists=bool(clusters.resource))
     cluster_ca = text_at(clusters.tenant.object(TenantKey.ROOT_CA), "data", "ca.crt")
     sources = endpoint.EndpointSources(tenant, server, given_ca, cluster_ca, node_identity=setup.node_identity)
-    credentials, warnings = [], [*setup.warnings, *revocation.warnings(options.shut_out, clusters.infra)]
+    credentials, warnings = [], [*setup.warnings, *unchanged, *revocation.warnings(options.shut_out, clusters.infra)]
     for name, account in accounts.items():
         entry = await endpoint.choose(sources, stored.get(name))
         secret = kubeconfigs.secret(namespace, name, renewed=renewed)
         credentials.append(_Credential(secret, account, entry, stored.get(name)))
         warnings += endpoint.warnings(entry, stored.get(name), tenant)
     return _Work(
-        plan.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), resource,
+        plan.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), changed,
         warnings=tuple(dict.fromkeys(warnings)), replacement=_replacement(clusters),
         revoke=_revokes(options), shut_out=tuple(options.shut_out), token_renewal=renewed,
     )  # fmt: skip
@@ -174,12 +173,6 @@ def _replacement(clusters: plan.Clusters) -> str:
 
 async def _changes(cluster: Cluster, objects: tuple[Obj, ...]) -> tuple[NeededChange, ...]:
     return changes(objects, await observe.existing(cluster, [ref_of(obj) for obj in objects]))
-
-
-async def _resource_changes(cluster: Cluster, resource: Obj, live: Obj | None) -> tuple[NeededChange, ...]:
-    if live is None:
-        return changes([resource], {})
-    return plan.resource_changes(resource, live, await cluster.apply(ref_of(resource), resource, dry_run=True))
 
 
 def _summary(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> Iterator[str]:
@@ -231,7 +224,7 @@ async def _write(work: _Work, setup: plan.Setup, infra: Access, tenant: Access, 
         async with Cluster(infra, manager=MANAGER) as client:
             await _apply(client, (change.object for change in work.in_infra))
             await _apply(client, secrets)
-            await _apply(client, (change.object for change in work.resource))
+            await resource.write(client, setup.resource, exists=all(change.fields for change in work.resource))
     return min(expires for _, expires in tokens)
 
 

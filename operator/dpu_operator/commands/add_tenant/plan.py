@@ -7,16 +7,14 @@ from dpu_operator.commands.add_tenant.admission import Admission, Consent, decid
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
-from dpu_operator.hosts.plan.changes import NeededChange, changes
 from dpu_operator.hosts.plan.mapped import find_hosts
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, Obj
-from dpu_operator.model.objects import DPUS_ACCOUNT, OPERATOR_ACCOUNT, ref_of
+from dpu_operator.model.objects import DPUS_ACCOUNT, OPERATOR_ACCOUNT
 from dpu_operator.observe.snapshot import OPERATOR, Installed
 from dpu_operator.plan import cluster_identity
-from dpu_operator.plan.diff import differences
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.topology import detect
@@ -151,17 +149,6 @@ def _infra_objects(namespace: str, installed: Installed) -> Iterator[Obj]:
             roleRef={"apiGroup": ROLE_BINDING.group, "kind": "ClusterRole", "name": name},
             subjects=[{"kind": "ServiceAccount", "name": OPERATOR, "namespace": installed.namespace}],
         )
-
-
-def resource_changes(resource: Obj, live: Obj, predicted: Obj) -> tuple[NeededChange, ...]:
-    """Return how an existing resource would change. `predicted` is the result of applying it as a dry run.
-
-    An apply also removes the fields that an earlier run has set and that the file no longer has.
-    """
-    changed = changes([{**resource, "spec": predicted["spec"]}], {ref_of(resource): live})
-    removed = [path for path, after, _ in differences(live["spec"], predicted["spec"], "spec") if after is None]
-    fields = (*(changed[0].fields if changed else ()), *(f"{path} is removed" for path in removed))
-    return (NeededChange(ref_of(resource), resource, fields),) if fields else ()
 
 
 def _object(api_version: str, kind: str, metadata: Obj, **fields: object) -> Obj:

@@ -92,13 +92,6 @@ def test_unsuitable_resource_is_rejected(stated, message):
         plan.accounts(stated)
 
 
-def test_changed_and_removed_fields_are_shown():
-    live, predicted = config(ovnKubeImage="a", tenantNamespace="b"), config(tenantNamespace="c")
-    (change,) = plan.resource_changes(config(), live, predicted)
-    assert change.fields == ('spec.tenantNamespace is "c", was "b"', "spec.ovnKubeImage is removed")
-    assert plan.resource_changes(config(), live, live) == ()
-
-
 def test_rebuilt_tenant_is_accepted_by_annotation():
     found = clusters()
     assert "annotations" not in setup(found).resource["metadata"]
