@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol, TypeVar
 
-from dpu_operator.model.fields import list_at
+from dpu_operator.model.fields import list_at, text_at
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import (
     CLUSTER_VERSION,
@@ -23,6 +23,14 @@ from dpu_operator.model.kinds import (
 from dpu_operator.model.objects import Ref
 
 _T_co = TypeVar("_T_co", covariant=True)
+
+STALLED, RECONCILING = "Stalled", "Reconciling"
+
+
+def own_conditions(config: Obj) -> list[Obj]:
+    """Return the conditions of an OVNKubeConfig, without the two that repeat the others for Git tools."""
+    found = list_at(config, "status", "conditions")
+    return [each for each in found if text_at(each, "type") not in (STALLED, RECONCILING)]
 
 
 class Visibility(enum.Enum):
@@ -354,7 +362,7 @@ class InfraCluster:
 
     @property
     def conditions(self) -> list[Obj]:
-        return list_at(self.config, "status", "conditions")
+        return own_conditions(self.config)
 
     @property
     def deleting(self) -> bool:

@@ -6,14 +6,16 @@ from collections.abc import Sequence
 from dpu_operator.model.kinds import Obj, kind_of
 from dpu_operator.model.planned import Condition, Counts, TenantPlan, Truth
 from dpu_operator.model.reasons import Course, Reason
-from dpu_operator.plan.conditions.summary import TYPES, good_status
+from dpu_operator.plan.conditions.summary import TYPES, good_status, standard
 from dpu_shared.safe_text import bounded
 
 
 def build_status(plan: TenantPlan, *, before: Obj, generation: int, now: dt.datetime) -> Obj:
     """Build the whole status. A condition keeps its lastTransitionTime from `before` while its status is the same."""
     known = {c["type"]: c for c in before.get("conditions", [])}
-    conditions = [_condition(c, known.get(c.type), generation, now) for c in plan.conditions]
+    conditions = [
+        _condition(c, known.get(c.type), generation, now) for c in (*plan.conditions, *standard(plan.conditions))
+    ]
     counts, hosts = plan.counts, plan.hosts.status if plan.hosts else None
     return {
         "observedGeneration": generation,

@@ -1,9 +1,10 @@
 """The conditions Available, Progressing and Degraded, which summarize the other conditions and each DPU's health."""
 
+import dataclasses
 import datetime as dt
 from collections.abc import Iterable, Sequence
 
-from dpu_operator.model.clusters import Evaluated
+from dpu_operator.model.clusters import RECONCILING, STALLED, Evaluated
 from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, Truth
@@ -59,6 +60,26 @@ def with_condition(conditions: Sequence[Condition], added: Condition) -> tuple[C
     elif course is Course.PERSISTENT and overall["Degraded"].reason in (Reason.AS_EXPECTED, *WARNINGS):
         overall["Degraded"] = Condition("Degraded", Truth.TRUE, added.reason, message)
     return (*(each for each in conditions if each.type not in TYPES), added, *overall.values())
+
+
+def standard(conditions: Sequence[Condition]) -> tuple[Condition, ...]:
+    """Return Stalled or Reconciling as True, or neither if the resource is as its spec describes it.
+
+    kstatus, which Flux uses, reports a failure for the first, waits for the second, and otherwise considers the
+    resource current (`checkGenericProperties` in cli-utils' pkg/kstatus/status/generic.go).
+    """
+    if stuck := [c for c in conditions if c.type == "Degraded" and is_failing(c) and c.reason not in WARNINGS]:
+        return (dataclasses.replace(stuck[0], type=STALLED),)
+    parts = (each for each in conditions if each.type not in TYPES and each.status is not good_status(each.type))
+    awaited = sorted(filter(_is_awaited, parts), key=lambda each: each.type != "HostsRolledOut")
+    return (_first_of(RECONCILING, awaited, Reason.SETTLED, ""),) if awaited else ()
+
+
+def _is_awaited(condition: Condition) -> bool:
+    """Return whether a condition that is not good should keep a tool waiting. What the spec requests does not."""
+    if condition.type == "HostsRolledOut":
+        return condition.reason is not Reason.HOSTS_PAUSED
+    return condition.reason.course in (Course.TRANSIENT, Course.SLOW)
 
 
 def good_status(condition_type: str) -> Truth:

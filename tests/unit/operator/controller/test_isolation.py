@@ -164,7 +164,8 @@ async def test_failed_plan_shows_in_the_status_until_it_succeeds(monkeypatch):
             stage.session.wake()
             await stage.until(lambda: stage.status()["state"] == "ReconcileFailed")
             statuses = {each["type"]: each["status"] for each in stage.status()["conditions"]}
-            assert statuses == {each["type"]: "Unknown" for each in before["conditions"]} | {"Degraded": "True"}
+            unknown = {each["type"]: "Unknown" for each in before["conditions"] if each["type"] != "Reconciling"}
+            assert statuses == unknown | {"Degraded": "True", "Stalled": "True"}
             assert "OverflowError" in message(stage, "Degraded")
             assert "a credential" not in message(stage, "Degraded")
             assert stage.status()["relatedObjects"] == before["relatedObjects"]

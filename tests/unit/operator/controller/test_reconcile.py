@@ -16,7 +16,7 @@ from dpu_operator.controller import reconcile, wakeups
 from dpu_operator.controller.planner import Planner
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.link import LinkGate
-from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.model.clusters import Seen, TenantKey, Visibility, own_conditions
 from dpu_operator.model.fields import map_at
 from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE
 from dpu_operator.model.objects import DPU_LABEL, OWNER_ANNOTATION, Ref
@@ -71,7 +71,7 @@ async def test_first_status_emits_an_event_per_condition(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
-        conditions = {c["type"]: c for c in stage.status()["conditions"]}
+        conditions = {c["type"]: c for c in stage.status()["conditions"] if c["type"] != "Reconciling"}
         assert len(stage.infra.events) == len(conditions)
         for event in stage.infra.events:
             kind = event["message"].split("=")[0]
@@ -815,7 +815,7 @@ async def test_failed_status_write_is_retried(monkeypatch, caplog, error):
         stage.infra.repair()
         stage.session.wake()
         await stage.settled()
-        assert len(stage.infra.events) == len(stage.status()["conditions"])
+        assert len(stage.infra.events) == len(own_conditions(stage.infra.objects[CONFIG]))
 
 
 async def test_rejected_events_do_not_block_the_loop(monkeypatch, caplog):
@@ -855,7 +855,7 @@ async def test_log_names_the_resource(monkeypatch, caplog):
         await stage.settled()
         await stage.stop()
     ours = [record for record in caplog.records if record.name.startswith("dpu_operator")]
-    assert len(ours) == 10 + len(stage.status()["conditions"])
+    assert len(ours) == 10 + len(own_conditions(stage.infra.objects[CONFIG]))
     assert {record.__dict__["resource"] for record in ours} == {f"{NAMESPACE}/cluster"}
 
 

@@ -3,7 +3,8 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from dpu_operator.model.fields import full_name, list_at, map_at, text_at
+from dpu_operator.model.clusters import own_conditions
+from dpu_operator.model.fields import full_name, map_at, text_at
 from dpu_operator.model.kinds import Obj
 
 EVENTS = 2000
@@ -21,7 +22,7 @@ def tenant(config: Obj) -> dict[str, Any]:
                 **{key: text_at(condition, key) for key in ("type", "status", "reason", "message")},
                 "since": text_at(condition, "lastTransitionTime"),
             }
-            for condition in list_at(config, "status", "conditions")
+            for condition in own_conditions(config)
         ],
     }
 
