@@ -52,19 +52,18 @@ def writes(stage):
 
 def test_prepare_is_idempotent_and_repairs_drift(idle, hosts, tenant):
     code, printed = hosts("prepare", "--print=yaml", "--ip-forwarding")
-    objects = [each for each in yaml.safe_load_all(printed) if each]
-    assert code == 0
+    assert (code, "\n# kubectl patch networks.operator.openshift.io cluster" in printed) == (0, True)
     code, output = hosts("prepare", "--ip-forwarding")
     assert (code, output.count("  creates ")) == (0, 6), output
     before = writes(idle)
-    assert hosts("prepare", "--ip-forwarding")[1].endswith(f"has all {len(objects)} objects up to date.\n")
+    assert hosts("prepare", "--ip-forwarding")[1].endswith("objects up to date.\n")
     assert writes(idle) == before > 0
 
     network = tenant.get("operator.openshift.io/v1/Network", "cluster")
     gateway = network["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["gatewayConfig"]
     assert (gateway["ipForwarding"], network["spec"]["clusterNetwork"] != []) == ("Global", True)
-    managers = {each["manager"] for each in network["metadata"]["managedFields"] if each["operation"] == "Apply"}
-    assert managers == {"dpu-operator-hosts"}
+    (ours,) = (each for each in network["metadata"]["managedFields"] if each["manager"] == "dpu-operator-hosts")
+    assert re.findall(r"f:(\w+)", str(ours["fieldsV1"]))[-1:] == ["ipForwarding"]
 
     tenant.patch(
         mco.POOL, "dpu-host", {"spec": {"maxUnavailable": 3, "nodeSelector": {"matchLabels": {POOL_LABEL: "x"}}}}

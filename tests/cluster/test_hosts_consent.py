@@ -5,6 +5,7 @@ import yaml
 
 from dpu_operator import cli
 from dpu_operator.hosts.plan.admission import impersonation_rules
+from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
 from dpu_operator.hosts.verify import plan as verification
 from tests.cluster.test_spec_hosts import GIT
 from tools import yamlfiles
@@ -95,6 +96,7 @@ ALLOWED = {
     "the hosts' labels": node(labels={"node-role.kubernetes.io/dpu-host": ""}),
     "the hosts' configuration": node(annotations={f"{MCO}desiredConfig": "rendered-dpu-host-0a"}),
     "a drain's exclusion from remediation": node(labels={"remediation.medik8s.io/exclude-from-remediation": "true"}),
+    "an exemption from the autoscaler": node(annotations={NO_SCALE_DOWN: "true"}),
     "a worker's kubelet": role(impersonation_rules(["another-worker"])),
     "a host's card": card_policy(),
     "the verification's namespace": probes_namespace(),
@@ -171,7 +173,6 @@ INVALID = [
     {"selector": {"matchExpressions": [{"key": "rack", "operator": "In"}]}},
     {"selector": {"matchExpressions": [{"key": "rack", "operator": "Exists", "values": ["r7"]}]}},
     {"names": ["Worker-0"]},
-    {"names": ["a", "a"]},
     {"takeBack": "worker-0"},
     {"maxUnavailable": 0},
     {"verification": True},

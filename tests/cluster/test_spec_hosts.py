@@ -1,6 +1,9 @@
 """The operator hands hosts over as `spec.hosts` says, with only the permissions that `hosts manifests` prints."""
 
+import dataclasses
 import json
+import re
+import shlex
 import subprocess
 import sys
 import threading
@@ -11,15 +14,19 @@ import pytest
 from dpu_operator import cli
 from dpu_operator.hosts.plan.admission import admitted_hosts
 from dpu_operator.hosts.verify.plan import LABEL
+from dpu_operator.plan.nodes.host_label import FAILURE
 from tests.cluster import health
 from tests.cluster.test_conditions import report
+from tests.install.releases import Release
 from tools import yamlfiles
-from tools.lab.cluster import mco
-from tools.lab.cluster.client import kind_of, name_of, namespace_of
+from tools.lab.cluster import mco, mco_rules
+from tools.lab.cluster.client import is_ready, kind_of, name_of, namespace_of
 from tools.lab.cluster.writegate import WriteGate
+from tools.lab.hosts import sriov_operator, workers
 from tools.lab.hosts.workers import NETWORK_LABEL
 from tools.lab.lab import DPUS
-from tools.lab.stage import CONFIG, config
+from tools.lab.realnode import python_path
+from tools.lab.stage import CONFIG, config, manifests
 from tools.lab.tenant.credentials import HOSTS, NAMESPACE, OPERATOR, PODS, mint
 from tools.programs import binaries, directories
 
@@ -27,6 +34,17 @@ GIT = directories.REPOSITORY / "charts" / "gitops"
 ROLLED_OUT = "HostsRolledOut"
 FIRST, SECOND, THIRD = HOSTS
 WRITES = ("create", "patch", "update", "delete")
+
+
+def follow_comments(cluster, file):
+    """Run the commands in the comments of a printed file. The example tenant has its ConfigMap already."""
+    commands = re.findall(r"(?m)^# +(kubectl (?!create configmap).*)", file.read_text())
+    kubectl = shlex.join([str(binaries.path("kubectl")), f"--kubeconfig={cluster.admin_kubeconfig}"])
+    for command in commands:
+        script = command.replace("kubectl ", f"{kubectl} ").replace("FILE", shlex.quote(str(file)))
+        done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+    return commands
 
 
 class Site:
@@ -43,7 +61,11 @@ class Site:
         return done.stdout
 
     def consent(self):
-        self.kubectl(self.lab.tenant, "apply", "--server-side", "--force-conflicts", "-f", GIT / "tenant")
+        self.tenant.apply(sriov_operator.settings())
+        follow_comments(self.lab.tenant, GIT / "tenant" / "hosts.yaml")
+
+    def standard(self):
+        return [kind for kind in ("Stalled", "Reconciling") if kind in self.stage.conditions()]
 
     def set_hosts(self, **hosts):
         """Replace spec.hosts, or remove it."""
@@ -149,6 +171,7 @@ def test_example_for_git_is_rolled_out_and_stays_in_sync(site, capsys):
 
     site.kubectl(infra, "apply", *sync, GIT / "infra")
     site.wait("HostCheckFailed", "hosts manifests")
+    assert site.standard() == ["Stalled"]
     assert (site.states(), site.admitted()) == ([None] * 3, set())
 
     def attempt(number):
@@ -157,7 +180,8 @@ def test_example_for_git_is_rolled_out_and_stays_in_sync(site, capsys):
     with simulated_probes(site, error):
         site.consent()
         site.wait("HostMoveFailed", "set spec.hosts.attempt to 2")
-        assert site.states() == ["HandingOver", None, None]
+        assert (site.states(), site.standard()) == (["HandingOver", None, None], ["Stalled"])
+        assert "spec.hosts.attempt" in stage.conditions()["Degraded"]["message"]
         assert site.admitted() == {FIRST, SECOND}, "the third DPU's claim admits nothing"
 
         error[0], before = "", site.writes()
@@ -169,9 +193,11 @@ def test_example_for_git_is_rolled_out_and_stays_in_sync(site, capsys):
 
         attempt(2)
         site.wait("HandingOver")
+        stage.wait(lambda: site.standard() == ["Reconciling"], "the rollout to go on")
         site.kubectl(infra, "wait", "okc/cluster", "-n=tenant-1", f"--for=condition={ROLLED_OUT}", "--timeout=3m")
     assert site.states() == ["HandedOver", "HandedOver", None]
-    assert site.status()["hosts"] == {"total": 2, "done": 2, "pending": [], "failures": []}
+    assert site.status()["hosts"] == {"total": 2, "done": 2, "pending": [], "failures": [], "checks": []}
+    stage.wait(lambda: not site.standard(), "the resource to be current")
     finished = f"provides the network of {SECOND}"
     stage.wait(lambda: finished in str(infra.admin.list("v1/Event", "tenant-1")), "the Event for the last host")
     # `diff` exits with 1 if a sync would change anything.
@@ -184,7 +210,7 @@ def test_only_take_back_takes_a_host_back(site):
     site.consent()
     site.set_hosts(names=[FIRST], paused=True)
     site.wait("HostsPaused")
-    assert site.status()["hosts"]["pending"] == [{"name": FIRST, "action": "HandOver", "message": ""}]
+    assert [(each["name"], each["action"]) for each in site.status()["hosts"]["pending"]] == [(FIRST, "HandOver")]
     assert (site.states(), site.admitted()) == ([None] * 3, set())
 
     site.hold_in_reboot(names=[FIRST, SECOND])
@@ -199,6 +225,60 @@ def test_only_take_back_takes_a_host_back(site):
     assert site.states() == ["TakenBack", None, None]
     assert NETWORK_LABEL not in site.tenant.get("v1/Node", FIRST)["metadata"]["labels"]
     assert site.command("hand-over", FIRST, "--yes") == 3
+
+
+@pytest.mark.timeout(600)
+def test_new_host_is_served_without_a_reboot_and_then_maintained(site):
+    site.consent()
+    tenant, stage = site.tenant, site.stage
+    stage.wait(lambda: mco_rules.target_config(tenant.get(mco.POOL, "dpu-host")), "the pool to be rendered")
+    node = workers.as_joined(tenant.get("v1/Node", FIRST), mco_rules.target_config(tenant.get(mco.POOL, "dpu-host")))
+    tenant.delete("v1/Node", FIRST)
+    tenant.create(node)
+    tenant.patch("v1/Node", FIRST, {"spec": {"taints": None}})  # no controller here removes that of a new node
+    with simulated_probes(site, [""]):
+        site.set_hosts(names=[FIRST], verification="Enabled")
+        site.wait("HostsMoved")
+    served = tenant.get("v1/Node", FIRST)
+    assert served["status"]["nodeInfo"]["bootID"] == node["status"]["nodeInfo"]["bootID"]
+    assert (is_ready(served), served["spec"].get("unschedulable"), site.admitted()) == (True, None, {FIRST})
+
+    tenant.patch("rbac.authorization.k8s.io/v1/ClusterRole", PODS, {"rules": []})
+    tenant.patch("v1/Node", FIRST, {"spec": {"taints": None}})
+    stage.wait(lambda: site.admitted() and tenant.get("v1/Node", FIRST)["spec"].get("taints"), "the repair")
+    tenant.patch(sriov_operator.CONFIG, "default", {"spec": {"disablePlugins": None}}, workers.SRIOV)
+    site.wait("HostsDrifted", "disablePlugins")
+    (remedy,) = re.findall("`kubectl (.*)`", stage.conditions()[ROLLED_OUT]["message"])
+    site.kubectl(site.lab.tenant, *shlex.split(remedy))
+    site.wait("HostsMoved")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_rollout_that_0_3_0_has_stopped_continues_with_its_consent(site, tmp_path):
+    stage, release, error = site.stage, Release.unpack("0.3.0", tmp_path / "release"), ["timed out"]
+    stage.process.terminate()
+    stage.account.install(manifests(release.folder / "charts" / "dpu-network-operator"))
+    old = dataclasses.replace(stage.process, env={**stage.process.env, "PYTHONPATH": python_path(release.folder)})
+    site.kubectl(
+        site.lab.tenant, "apply", "--server-side", "--force-conflicts", "-f", release.folder / "charts/gitops/tenant"
+    )
+    with simulated_probes(site, error):
+        old.start()
+        try:
+            site.set_hosts(names=[FIRST, SECOND], verification="Enabled")
+            site.wait("HostMoveFailed")
+        finally:
+            old.terminate()
+            stage.install()
+        assert FAILURE not in site.tenant.get("v1/Node", FIRST)["metadata"]["annotations"]
+        error[0] = ""
+        stage.process.start()
+        stage.wait(lambda: FAILURE in site.tenant.get("v1/Node", FIRST)["metadata"]["annotations"], "the failure")
+        assert site.states() == ["HandingOver", None, None]
+        site.set_hosts(names=[FIRST, SECOND], verification="Enabled", attempt=2)
+        site.wait("HostsMoved")
+    assert site.states() == ["HandedOver", "HandedOver", None]
 
 
 @pytest.mark.long

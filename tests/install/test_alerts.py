@@ -7,9 +7,10 @@ import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-from dpu_operator.hosts.plan.agenda import Agenda, Stop
+from dpu_operator.hosts.plan.agenda import Agenda
+from dpu_operator.hosts.plan.schedule import Direction, Move
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.survey import Direction, Move, Survey
+from dpu_operator.hosts.plan.survey import Survey
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
 from dpu_operator.plan import with_hosts
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
@@ -178,11 +179,11 @@ CASES = {
 }
 
 
-PENDING = Survey(moves=(Move("dpu-host-0", Direction.HAND_OVER, under_way=True),))
-STOPPED = {Direction.HAND_OVER: Stop("dpu-host-0", Direction.HAND_OVER, 1, "No traffic.")}
 ROLLOUTS = {
-    "a hand-over has failed": Agenda(HostsSettings(), PENDING, STOPPED).report(),
-    "a hand-over is in progress": Agenda(HostsSettings(), PENDING).report(),
+    case: Agenda(
+        Survey(HostsSettings(), (Move("dpu-host-0", Direction.HAND_OVER, under_way=True, failure=failure),))
+    ).report()
+    for case, failure in (("a hand-over has failed", "No traffic."), ("a hand-over is in progress", ""))
 }
 
 

@@ -9,10 +9,10 @@ import yaml
 
 from dpu_operator import cli
 from tools.lab.stage import config
-from tools.programs import debs, directories
+from tools.programs import binaries, debs, directories
 
 GIT = directories.REPOSITORY / "charts" / "gitops"
-HEALTHY = {"Available": "True", "Progressing": "False", "Degraded": "False"}
+BINDINGS = ("ClusterRoleBinding", "RoleBinding")
 
 
 def test_tenants_part_is_what_the_command_prints(capsys):
@@ -25,6 +25,29 @@ def test_applications_sync_both_folders():
     assert [(GIT / each["spec"]["source"]["path"]).is_dir() for each in applications] == [True, True]
 
 
+def test_only_the_bindings_are_pruned_and_synced_last():
+    for each in yaml.safe_load_all((GIT / "tenant" / "hosts.yaml").read_text()):
+        annotations = each["metadata"]["annotations"]
+        marks = ("argocd.argoproj.io/sync-wave" in annotations, "argocd.argoproj.io/sync-options" not in annotations)
+        assert marks == (each["kind"] in BINDINGS,) * 2, each["kind"]
+
+
+def test_flux_applies_the_bindings_after_everything_else(tmp_path):
+    _, first, second = yaml.safe_load_all((GIT / "flux" / "kustomizations.yaml").read_text())
+    (tmp_path / "hosts.yaml").write_text(everything := (GIT / "tenant" / "hosts.yaml").read_text())
+
+    def built(kustomization):
+        content = {"resources": ["hosts.yaml"], "patches": kustomization["spec"]["patches"]}
+        (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(content))
+        done = subprocess.run([binaries.path("kubectl"), "kustomize", tmp_path], capture_output=True, check=True)
+        return sorted(each["kind"] for each in yaml.safe_load_all(done.stdout))
+
+    kinds = sorted(each["kind"] for each in yaml.safe_load_all(everything))
+    assert built(first) == [kind for kind in kinds if kind not in BINDINGS]
+    assert built(second) == [kind for kind in kinds if kind in BINDINGS]
+    assert second["spec"]["dependsOn"] == [{"name": first["metadata"]["name"]}]
+
+
 def as_lua(value):
     if isinstance(value, dict):
         return "{" + ", ".join(f"{key} = {as_lua(each)}" for key, each in value.items()) + "}"
@@ -34,19 +57,19 @@ def as_lua(value):
 @pytest.mark.parametrize(
     ("generation", "conditions", "expected"),
     [
-        (1, HEALTHY, "Healthy"),
-        (1, HEALTHY | {"HostsRolledOut": "True HostsMoved"}, "Healthy"),
-        (2, HEALTHY, "Progressing"),
-        (1, {}, "Progressing"),
-        (1, HEALTHY | {"Progressing": "True"}, "Progressing"),
-        (1, HEALTHY | {"HostsRolledOut": "False HostAwaitsDpu"}, "Progressing"),
-        (1, HEALTHY | {"HostsRolledOut": "False HostsPaused"}, "Suspended"),
-        (1, HEALTHY | {"HostsRolledOut": "False HostMoveFailed", "Degraded": "True"}, "Degraded"),
+        (1, {"HostsRolledOut": "True HostsMoved"}, "Healthy"),
+        (1, {"Available": "False WaitingForHandOver", "HostsRolledOut": "True HostsMoved"}, "Healthy"),
+        (2, {}, "Progressing"),
+        (1, {"HostsRolledOut": "False HostAwaitsDpu", "Reconciling": "True"}, "Progressing"),
+        (1, {"HostsRolledOut": "False HostsPaused"}, "Suspended"),
+        (1, {"HostsRolledOut": "False HostsPaused", "Stalled": "True"}, "Degraded"),
     ],
 )
 def test_health_check_follows_the_conditions(generation, conditions, expected):
     """Argo CD runs it in an implementation of Lua 5.1."""
     (script,) = yaml.safe_load((GIT / "argocd" / "health.yaml").read_text())["data"].values()
+    for_openshift = yaml.safe_load((GIT / "argocd" / "health-openshift.yaml").read_text())
+    assert [each["check"] for each in for_openshift["spec"]["resourceHealthChecks"]] == [script]
     listed = [
         {"type": name, "status": text.split()[0], "reason": text.split()[-1], "message": "m"}
         for name, text in conditions.items()

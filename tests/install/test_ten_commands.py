@@ -14,6 +14,7 @@ from tests.install.test_docs import pods_on, reader, stage
 from tests.unit.docpages import blocks, page
 from tools.lab.cluster.client import Client
 from tools.lab.cluster.informer import Informer
+from tools.lab.hosts import sriov_operator
 from tools.lab.hosts.workers import mac_of
 from tools.lab.lab import DPUS
 from tools.lab.tenant.credentials import HOSTS
@@ -41,10 +42,10 @@ def available_replicas(stage):
         informer.join()
 
 
-def test_seven_commands_put_a_pod_on_every_host(stage, reader):
+def test_ten_commands_put_a_pod_on_every_host(stage, reader):
     texts = install, hand_over = [text for _, text in blocks(page("ten-commands.md"))]
     commands = "".join(texts).replace("\\\n", "").splitlines()
-    assert len(commands) == 7
+    assert len(commands) == 10
     assert not any(host in command for host in HOSTS for command in commands)
 
     shell, tenant = reader.shell, stage.lab.tenant.admin
@@ -68,6 +69,7 @@ def test_seven_commands_put_a_pod_on_every_host(stage, reader):
     shell.run(f"{in_shop} rollout status deployment web --timeout=3m")
 
     tenant.delete("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")  # the lab's has its own name
+    tenant.apply(sriov_operator.settings())
     shell.run(install)
     stage.wait_condition("MachineConfigApplied", "True")
     macs = {dpu: (mac_of(tenant.get("v1/Node", host)),) for dpu, host in zip(DPUS, HOSTS, strict=True)}

@@ -15,6 +15,7 @@ from tests.install.test_docs import ADD_TENANT, reader
 from tests.install.test_releases import ADMIN, agents, site, stage
 from tools.lab.cluster import mco
 from tools.lab.cluster.client import name_of
+from tools.lab.hosts import sriov_operator
 from tools.lab.lab import DPUS
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.lab.tenant.upgrade import NetworkOperator
@@ -32,6 +33,7 @@ def topics(stage, reader, agents):
     """A reader of the three pages, and a tenant whose DPUs are configured."""
     stage.lab.start_hosts()
     stage.lab.tenant.admin.delete(*OFFLOAD_CONFIG)  # the lab's names its own resource
+    stage.lab.tenant.admin.apply(sriov_operator.settings())
     for step in ("helm install dpu-network-operator", "cat > tenant-1", "node dpu-$i", ADD_TENANT):
         reader.run_block(step)
     stage.wait_condition("HostsConfigured", "True", timeout=120)
@@ -67,12 +69,12 @@ def hand_over_from_a_file(topics):
     resource = yaml.safe_load(file.read_text())
     resource["spec"] |= yaml.safe_load(topics.skip_block("maxUnavailable: 2", "it is a part of a file"))["spec"]
     file.write_text(yaml.safe_dump(resource))
-    assert "dpu-host-1" in topics.run_block("hosts preview")
-    topics.run_block("hosts manifests")
-    shell.run(f"kubectl --kubeconfig {ADMIN} apply --server-side -f hosts.yaml\nkubectl apply -f tenant-1.yaml")
-    wait, watch = topics.skip_block("hosts list", "its second command does not end").splitlines()
-    shell.run(wait.replace("12h", "8m"))
-    assert shell.watch(watch, until="2 Served").count("  Served") == 2
+    for step in ("patch sriovoperatorconfig", "hosts manifests", "apply --server-side"):
+        topics.run_block(step)
+    assert "dpu-host-1  HandOver  It would be drained" in topics.run_block("hosts preview")
+    topics.run_block("kubectl wait", **{"12h": "8m"})
+    watch = topics.skip_block("hosts list", "it does not end")
+    assert shell.watch(watch.strip(), until="2 Served").count("  Served") == 2
 
 
 def raise_the_mtu(stage, topics):

@@ -31,7 +31,7 @@ def families():
     expiring(world)
     first_node(world, **{"dpu.openshift.io/tenant-node": "", "dpu.openshift.io/agent-time": "2026-01-01T00:00:00Z"})
     waiting = HostWork(waiting={("dpu-0", "dpu-host-0"): dt.datetime(2026, 1, 1, tzinfo=dt.UTC)})
-    plan = dataclasses.replace(world.plan(), host_work=waiting, hosts=Agenda(HostsSettings(), Survey()).report())
+    plan = dataclasses.replace(world.plan(), host_work=waiting, hosts=Agenda(Survey(HostsSettings())).report())
     faulty = card(fatal=True, outbound=(9, 0), p1="down")
     node = node_with(dataclasses.replace(faulty, functions=faulty.functions + card(silent=True).functions), NOW)
     text = Metrics(lambda: {"tenant-1/cluster": Record(plan)}, lambda: NOW, lambda _: node).text().decode()

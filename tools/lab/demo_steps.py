@@ -16,6 +16,7 @@ import yaml
 
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
+from tools.lab.hosts import sriov_operator
 from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage, config
@@ -105,8 +106,9 @@ def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks, **spec: Any) ->
     with steps.waiting("installing"):
         stage.install()
         stage.tenant_namespace(SPACE)
-        # The example tenant has settings for DPUs, which one that has never had a DPU lacks.
-        lab.tenant.admin.delete("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")
+        # The fields that the tenant's administrator adds for `spec.hosts`. Its ConfigMap for hosts exists already.
+        gates = {"blockDevicePluginUntilConfigured": False}
+        lab.tenant.admin.apply(sriov_operator.settings(disablePlugins=["mellanox"], featureGates=gates))
         for dpu, host in zip(DPUS, HOSTS, strict=True):
             admin.patch("v1/Node", dpu, {"metadata": {"annotations": {"dpu.openshift.io/tenant-node": host}}})
     hooks.installed(lab, steps)

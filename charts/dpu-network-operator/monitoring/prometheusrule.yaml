@@ -36,7 +36,7 @@ spec:
     - alert: DPUHostRolloutStopped
       expr: |
         max by (namespace, resource) (
-          dpu_operator_condition{type="HostsRolledOut", reason=~"HostMoveFailed|HostCheckFailed"}
+          dpu_operator_condition{type="HostsRolledOut", reason=~"HostMoveFailed|HostCheckFailed|HostsInvalid|FieldLeftOver"}
         )
       for: 5m
       labels:

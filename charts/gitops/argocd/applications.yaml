@@ -1,4 +1,6 @@
 # One Application for each cluster. Replace repoURL, and the name under which Argo CD knows the tenant.
+# Give the first one no hook and no later sync wave. Its sync would then last as long as a rollout, and no further commit
+# would be synced meanwhile, not even one with `paused` or `takeBack`.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -22,5 +24,6 @@ spec:
   source: {repoURL: "https://git.example.com/site.git", path: tenant, targetRevision: main}
   destination: {name: tenant-1}
   syncPolicy:
-    automated: {selfHeal: true}
+    # Only the bindings can be pruned, which withdraws the consent. They are in a later wave than their policies.
+    automated: {selfHeal: true, prune: true}
     syncOptions: [ServerSideApply=true]

@@ -1,5 +1,5 @@
 # For the infra cluster. `dpu-operator add-tenant` has created the namespace and both Secrets. They stay out of Git,
-# because the operator renews their tokens.
+# because the operator renews their tokens. Git owns this resource: `add-tenant` keeps no claim to its fields.
 apiVersion: dpu.openshift.io/v1
 kind: OVNKubeConfig
 metadata:

@@ -1,5 +1,10 @@
 # What spec.hosts of tenant-1/cluster needs in the tenant.
-# Apply it with kubectl's option --server-side. After a conflict, use `dpu-operator hosts prepare` instead.
+# Two objects are the tenant's own, and are left out. Add these fields to them, in Git if they are there:
+#   kubectl patch sriovoperatorconfigs.sriovnetwork.openshift.io default -n openshift-sriov-network-operator --type=merge -p '{"spec":{"disablePlugins":["mellanox"],"featureGates":{"blockDevicePluginUntilConfigured":false}}}'
+#   kubectl create configmap hardware-offload-config -n openshift-network-operator --from-literal=mgmt-port-resource-name=openshift.io/mgmtvf
+# If that ConfigMap exists, add the key mgmt-port-resource-name only if it is missing.
+# Apply the bindings last, so that the account never has its permissions without their limits:
+#   kubectl apply --server-side -f FILE -l '!dpu.openshift.io/consent' && kubectl apply --server-side -f FILE
 ---
 apiVersion: machineconfiguration.openshift.io/v1
 kind: MachineConfigPool
@@ -7,6 +12,8 @@ metadata:
   name: dpu-host
   labels:
     app.kubernetes.io/part-of: dpu-network-operator
+    pools.operator.machineconfiguration.openshift.io/worker: ""
+    pools.operator.machineconfiguration.openshift.io/dpu-host: ""
   annotations:
     argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -115,31 +122,6 @@ spec:
             [Unit]
             ConditionPathExists=!/
 ---
-apiVersion: sriovnetwork.openshift.io/v1
-kind: SriovOperatorConfig
-metadata:
-  name: default
-  namespace: openshift-sriov-network-operator
-  annotations:
-    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
-    kustomize.toolkit.fluxcd.io/prune: disabled
-spec:
-  disablePlugins:
-  - mellanox
-  featureGates:
-    blockDevicePluginUntilConfigured: false
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: hardware-offload-config
-  namespace: openshift-network-operator
-  annotations:
-    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
-    kustomize.toolkit.fluxcd.io/prune: disabled
-data:
-  mgmt-port-resource-name: openshift.io/mgmtvf
----
 apiVersion: k8s.cni.cncf.io/v1
 kind: NetworkAttachmentDefinition
 metadata:
@@ -160,9 +142,15 @@ metadata:
   name: dpu-operator-hosts-nodes
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - ""
@@ -181,7 +169,7 @@ spec:
     message: The DPU operator may not change control plane nodes.
   - expression: "object.metadata.?labels.orValue({}).all(k, k in [\"dpu.openshift.io/host\", \"node-role.kubernetes.io/dpu-host\", \"network.operator.openshift.io/dpu-host\", \"k8s.ovn.org/dpu-host\", \"remediation.medik8s.io/exclude-from-remediation\"] || oldObject.metadata.?labels[?k] == object.metadata.?labels[?k]) && oldObject.metadata.?labels.orValue({}).all(k, k in [\"dpu.openshift.io/host\", \"node-role.kubernetes.io/dpu-host\", \"network.operator.openshift.io/dpu-host\", \"k8s.ovn.org/dpu-host\", \"remediation.medik8s.io/exclude-from-remediation\"] || false || k in object.metadata.?labels.orValue({}))"
     message: The DPU operator may change only the labels of hosts.
-  - expression: "object.metadata.?annotations.orValue({}).all(k, k.startsWith('dpu.openshift.io/') || k in [\"machineconfiguration.openshift.io/desiredConfig\", \"k8s.ovn.org/primary-dpu-host-addr\"] || oldObject.metadata.?annotations[?k] == object.metadata.?annotations[?k]) && oldObject.metadata.?annotations.orValue({}).all(k, k.startsWith('dpu.openshift.io/') || k in [\"machineconfiguration.openshift.io/desiredConfig\", \"k8s.ovn.org/primary-dpu-host-addr\"] || k in [\"machineconfiguration.openshift.io/desiredImage\", \"k8s.ovn.org/node-mgmt-port\", \"k8s.ovn.org/node-chassis-id\", \"k8s.ovn.org/l3-gateway-config\"] || k in object.metadata.?annotations.orValue({}))"
+  - expression: "object.metadata.?annotations.orValue({}).all(k, k.startsWith('dpu.openshift.io/') || k in [\"machineconfiguration.openshift.io/desiredConfig\", \"k8s.ovn.org/primary-dpu-host-addr\", \"cluster-autoscaler.kubernetes.io/scale-down-disabled\"] || oldObject.metadata.?annotations[?k] == object.metadata.?annotations[?k]) && oldObject.metadata.?annotations.orValue({}).all(k, k.startsWith('dpu.openshift.io/') || k in [\"machineconfiguration.openshift.io/desiredConfig\", \"k8s.ovn.org/primary-dpu-host-addr\", \"cluster-autoscaler.kubernetes.io/scale-down-disabled\"] || k in [\"machineconfiguration.openshift.io/desiredImage\", \"k8s.ovn.org/node-mgmt-port\", \"k8s.ovn.org/node-chassis-id\", \"k8s.ovn.org/l3-gateway-config\"] || k in object.metadata.?annotations.orValue({}))"
     message: The DPU operator may change only the annotations of hosts.
   - expression: "object.metadata.?annotations[?'machineconfiguration.openshift.io/desiredConfig'].orValue('') == oldObject.metadata.?annotations[?'machineconfiguration.openshift.io/desiredConfig'].orValue('') || object.metadata.?annotations[?'machineconfiguration.openshift.io/desiredConfig'].orValue('').matches('^rendered-(worker|dpu-host)-[0-9a-f]+$')"
     message: The DPU operator may assign only a configuration of the pools worker and dpu-host.
@@ -196,6 +184,9 @@ metadata:
   name: dpu-operator-hosts-nodes
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: dpu-operator-hosts-nodes
   validationActions:
@@ -207,9 +198,15 @@ metadata:
   name: dpu-operator-hosts-cards
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - sriovnetwork.openshift.io
@@ -236,6 +233,9 @@ metadata:
   name: dpu-operator-hosts-cards
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: dpu-operator-hosts-cards
   validationActions:
@@ -247,9 +247,15 @@ metadata:
   name: dpu-operator-hosts-admission
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - rbac.authorization.k8s.io
@@ -273,6 +279,9 @@ metadata:
   name: dpu-operator-hosts-admission
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: dpu-operator-hosts-admission
   validationActions:
@@ -284,9 +293,15 @@ metadata:
   name: dpu-operator-hosts-control-plane
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - rbac.authorization.k8s.io
@@ -313,6 +328,9 @@ metadata:
   name: dpu-operator-hosts-control-plane
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: dpu-operator-hosts-control-plane
   validationActions:
@@ -330,6 +348,9 @@ metadata:
   name: dpu-operator-hosts-master
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: dpu-operator-hosts-control-plane
   validationActions:
@@ -347,9 +368,15 @@ metadata:
   name: dpu-operator-hosts-namespaces
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - ""
@@ -376,6 +403,9 @@ metadata:
   name: dpu-operator-hosts-namespaces
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: dpu-operator-hosts-namespaces
   validationActions:
@@ -387,9 +417,15 @@ metadata:
   name: dpu-operator-hosts-verification
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - ""
@@ -442,6 +478,9 @@ metadata:
   name: dpu-operator-hosts-verification
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: dpu-operator-hosts-verification
   validationActions:
@@ -453,6 +492,9 @@ metadata:
   name: dpu-operator-hosts
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 rules:
 - apiGroups:
   - security.openshift.io
@@ -465,13 +507,8 @@ rules:
 - apiGroups:
   - machineconfiguration.openshift.io
   resources:
+  - kubeletconfigs
   - machineconfigpools
-  - machineconfigs
-  verbs:
-  - list
-- apiGroups:
-  - machineconfiguration.openshift.io
-  resources:
   - machineosbuilds
   - machineosconfigs
   verbs:
@@ -505,14 +542,6 @@ rules:
 - apiGroups:
   - machineconfiguration.openshift.io
   resources:
-  - machineconfigpools
-  resourceNames:
-  - dpu-host
-  verbs:
-  - list
-- apiGroups:
-  - machineconfiguration.openshift.io
-  resources:
   - machineconfigs
   resourceNames:
   - "99-dpu-host-no-open-vswitch"
@@ -536,6 +565,15 @@ rules:
   - mutatingadmissionpolicybindings
   resourceNames:
   - dpu-virtual-functions-daemonsets
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - clusterroles
+  resourceNames:
+  - dpu-ovnkube
   verbs:
   - list
   - watch
@@ -590,6 +628,20 @@ rules:
   - list
   - watch
 - apiGroups:
+  - machine.openshift.io
+  resources:
+  - machinehealthchecks
+  - machines
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - machineconfiguration.openshift.io
+  resources:
+  - machineconfigs
+  verbs:
+  - list
+- apiGroups:
   - nmstate.io
   resources:
   - nodenetworkstates
@@ -616,7 +668,6 @@ rules:
   resourceNames:
   - dpu-ovnkube
   verbs:
-  - list
   - patch
   - escalate
 - apiGroups:
@@ -668,6 +719,9 @@ metadata:
   name: dpu-operator-hosts
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+    dpu.openshift.io/consent: ""
+  annotations:
+    argocd.argoproj.io/sync-wave: "1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -684,6 +738,9 @@ metadata:
   namespace: openshift-sriov-network-operator
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 rules:
 - apiGroups:
   - sriovnetwork.openshift.io
@@ -717,6 +774,9 @@ metadata:
   namespace: openshift-sriov-network-operator
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+    dpu.openshift.io/consent: ""
+  annotations:
+    argocd.argoproj.io/sync-wave: "1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -733,6 +793,9 @@ metadata:
   namespace: openshift-network-operator
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 rules:
 - apiGroups:
   - ""
@@ -751,6 +814,9 @@ metadata:
   namespace: openshift-network-operator
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+    dpu.openshift.io/consent: ""
+  annotations:
+    argocd.argoproj.io/sync-wave: "1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -767,6 +833,9 @@ metadata:
   namespace: default
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+  annotations:
+    argocd.argoproj.io/sync-options: "Prune=false,Delete=false"
+    kustomize.toolkit.fluxcd.io/prune: disabled
 rules:
 - apiGroups:
   - ""
@@ -776,6 +845,7 @@ rules:
   - dpu-hosts
   verbs:
   - list
+  - watch
 - apiGroups:
   - ""
   resources:
@@ -793,6 +863,9 @@ metadata:
   namespace: default
   labels:
     app.kubernetes.io/managed-by: dpu-network-operator
+    dpu.openshift.io/consent: ""
+  annotations:
+    argocd.argoproj.io/sync-wave: "1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

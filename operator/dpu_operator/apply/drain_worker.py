@@ -150,7 +150,7 @@ class DrainWorker:
                 if (
                     isinstance(step, Patch)
                     and step.max_cordoned
-                    and len(await others_cordoned(step.ref.name, cluster)) >= step.max_cordoned
+                    and await _others_cordoned(step.ref.name, cluster) >= step.max_cordoned
                 ):
                     return _Outcome(LATE)
                 patched = await _send(step, cluster)
@@ -189,10 +189,13 @@ async def _evict(step: Evict, tenant: Cluster) -> _Outcome:
     return _Outcome(result.message, step.uid) if result.state is EvictionState.BLOCKED else _Outcome(FAILED)
 
 
-async def others_cordoned(host: str, tenant: Cluster) -> list[str]:
-    """Return the other nodes that are drained or moved. Only cordoned nodes are listed, to keep this cheap."""
-    nodes, _ = await tenant.list(NODE, fields=CORDONED, keep=tenant_node)
-    return [name_of(node) for node in nodes if takes_slot(node) and name_of(node) != host]
+async def cordoned_nodes(tenant: Cluster) -> Sequence[Obj]:
+    """Return the cordoned nodes from the API server. They include those that are drained or moved."""
+    return (await tenant.list(NODE, fields=CORDONED, keep=tenant_node))[0]
+
+
+async def _others_cordoned(host: str, tenant: Cluster) -> int:
+    return sum(takes_slot(node) and name_of(node) != host for node in await cordoned_nodes(tenant))
 
 
 async def _check_drained(step: Patch, tenant: Cluster | None) -> _Outcome | None:

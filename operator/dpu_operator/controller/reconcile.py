@@ -2,7 +2,7 @@
 
 `Reconciler.run` waits for a change and then calls `_reconcile`, which has these four steps in order. Five workers
 write beside the loop, because it must not wait for them: `CopySync` (copies of tenant objects), `NodeNotes` (Events
-on Nodes), `DrainWorker` (drains of hosts), `HostsWorker` (their hand-over) and `TokenRenewer`. `deletion.Deletion`
+on Nodes), `DrainWorker` (drains of hosts), `HostsWorker` (`spec.hosts`) and `TokenRenewer`. `deletion.Deletion`
 takes over when the resource is deleted.
 """
 
@@ -21,9 +21,9 @@ from dpu_operator.apply.executor import Executor, FailedStep
 from dpu_operator.apply.token_renewer import TokenRenewer
 from dpu_operator.controller.planner import Planner
 from dpu_operator.controller.wakeups import Gaps, Wakeups
-from dpu_operator.hosts.session import OperatorsInfra
+from dpu_operator.hosts.observer import OperatorsView
 from dpu_operator.hosts.worker import HostsWorker
-from dpu_operator.kube.client import ClusterError
+from dpu_operator.kube.client import ApiError, ClusterError
 from dpu_operator.kube.throttle import Throttle
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, POD, Kind, Obj
@@ -31,6 +31,7 @@ from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, HostsReport, TenantPlan
 from dpu_operator.observe.watches import resource_watches
 from dpu_operator.observe.watches.resource_watches import ResourceWatches
+from dpu_operator.plan import field_owners
 from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.report import logs
 from dpu_operator.report.node_events import NodeNotes, post_event
@@ -73,7 +74,8 @@ class Reconciler:
             post_event=lambda note, tenant: post_event(note, tenant, controller.clock()),
             wrote=self.watches.wrote,
         )
-        self._hosts = HostsWorker(controller, OperatorsInfra(cluster, self.watches.infra_cluster), on_change=self.wake)
+        view = OperatorsView(cluster, self.watches.infra_cluster, self.watches.tenant_cluster)
+        self._hosts = HostsWorker(controller, view, on_change=self.wake)
         self._tokens = TokenRenewer(cluster, clock=controller.clock, wrote=self._wrote, on_change=self.wake)
         self.status = StatusWriter(cluster, self._throttle, clock=controller.clock, on_report=controller.news.set)
         self.running = False
@@ -138,6 +140,9 @@ class Reconciler:
         if self.watches.deleting and self._deletion_plan is None:
             return None  # otherwise it would recreate what the deletion removes
 
+        if await self._release_fields():
+            return 1.0
+
         # Observe
         await self.watches.refresh()
         if wait := self._wait_for_responses():
@@ -162,7 +167,7 @@ class Reconciler:
         # Report
         if not failures and (wait := self._wait_for_responses(to_report=True)):
             return wait
-        plan = planning.with_hosts(plan, self._move_hosts(infra))
+        plan = planning.with_hosts(plan, self._move_hosts(infra, plan))
         await self.status.write(planning.with_failures(plan, tuple(f.message for f in failures)), infra.config)
         await self.status.announce(self._hosts.take_notes(), infra.config)
         if failures:
@@ -170,18 +175,34 @@ class Reconciler:
         self._failures = 0
         return self._next_wakeup(plan)
 
+    async def _release_fields(self) -> bool:
+        """End the claims of `add-tenant` once another tool applies the resource. Return whether it has changed."""
+        config = self.watches.config
+        if self.watches.deleting or not field_owners.needs_release(config):
+            return False
+        try:
+            await self._controller.cluster.merge_patch(ref_of(config), field_owners.release(config))
+        except ApiError as error:
+            if not error.conflict:
+                logger.warning("The fields that add-tenant has set could not be released: %s", error)
+            return error.conflict
+        await self.status.announce(field_owners.notes(config), config)
+        return True
+
     def _wait_for_responses(self, *, to_report: bool = False) -> float:
         """Return how many more seconds to wait for first responses. The last one then starts a reconcile at once."""
         wait = self.watches.wait_for_responses(to_report=to_report)
         self._synced = not wait
         return wait
 
-    def _move_hosts(self, infra: InfraCluster) -> HostsReport | None:
+    def _move_hosts(self, infra: InfraCluster, plan: TenantPlan) -> HostsReport | None:
         """Offer the snapshot to the worker. This comes last, because it needs all that the status needs."""
         if self._deletion_plan is not None or not self._hosts.is_needed(infra.config):
             return None
         client = self.watches.verified_client
-        return self._hosts.offer(infra, self.watches.tenant_cluster(), client.access if client else None)
+        return self._hosts.offer(
+            infra, self.watches.tenant_cluster(), client.access if client else None, plan.claimed_hosts
+        )
 
     async def _plan(self) -> tuple[InfraCluster, TenantPlan]:
         """Make a plan, and start to observe what it needs. Plan again if some of that could be read at once."""
@@ -219,7 +240,7 @@ class Reconciler:
     def _next_wakeup(self, plan: TenantPlan) -> float | None:
         """Return the seconds until time alone changes the plan, or None if it never does."""
         throttled_for = self._throttle.throttled_for or self._throttled_for
-        delays = [delay for delay in (self.watches.suspended_for, throttled_for, self._hosts.retry_in) if delay]
+        delays = [delay for delay in (self.watches.suspended_for, throttled_for) if delay]
         if moment := min(filter(None, (plan.wake_at, self._tokens.retry_at)), default=None):
             delays.append(max(1.0, (moment - self._controller.clock()).total_seconds()))
         return min(delays, default=None)

@@ -13,6 +13,8 @@ from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import full_name, list_at, map_at
 from dpu_operator.model.kinds import (
     DISRUPTION_BUDGET,
+    MACHINE,
+    MACHINE_HEALTH_CHECK,
     NAMESPACE,
     NETWORK_ATTACHMENT,
     NETWORK_CONFIG_POLICY,
@@ -26,6 +28,8 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.observe import networks
 from dpu_operator.plan.maintenance.pods import MIRROR_ANNOTATION
 from dpu_shared.errors import UserError
+
+_REMEDY = "Use that of the tenant's administrator, or for spec.hosts, apply the output of `hosts manifests` again."
 
 
 class InventoryReader:
@@ -55,7 +59,7 @@ class InventoryReader:
                 return
             objects[kind] = {full_name(each): each for each in listing.objects}
             if listing.visibility is Visibility.FORBIDDEN:
-                unread[kind] = f"This account may not list {kind.plural}. Use that of the tenant's administrator."
+                unread[kind] = f"This account may not list {kind.plural}. {_REMEDY}"
 
         await map_concurrently(read_kind, self._lists)
         return Inventory(objects, unread)
@@ -107,5 +111,7 @@ _REDUCERS: dict[Kind, Callable[[Obj], Obj]] = {
     NETWORK_ATTACHMENT: networks.attachment,
     DISRUPTION_BUDGET: dict,
     NETWORK_CONFIG_POLICY: dict,
+    MACHINE: _head,
+    MACHINE_HEALTH_CHECK: dict,
 }
 KINDS = tuple(_REDUCERS)

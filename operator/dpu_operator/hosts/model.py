@@ -35,6 +35,8 @@ class HostSide:
     """Every MachineOSConfig. A pool that has one runs a layered OS image."""
     os_builds: tuple[Obj, ...] = ()
     """Every MachineOSBuild."""
+    kubelet_configs: tuple[Obj, ...] | None = ()
+    """None if they may not be listed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,9 +1,10 @@
 """Reads the tenant's host-related objects. It changes nothing."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 from dpu_operator.hosts.model import HostSide
+from dpu_operator.hosts.plan.admission import ROLE_REF
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, HOSTS_REF, POOL_REF, SINGLE
 from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL
 from dpu_operator.kube.client import Cluster
@@ -12,6 +13,7 @@ from dpu_operator.model.clusters import Credential, LinkState, TenantKey, Tenant
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import (
     INFRASTRUCTURE,
+    KUBELET_CONFIG,
     MACHINE_CONFIG_POOL,
     MACHINE_OS_BUILD,
     MACHINE_OS_CONFIG,
@@ -39,15 +41,20 @@ _NETWORK = Ref(OPERATOR_NETWORK, None, "cluster")
 _OS_CONFIGS = Ref(MACHINE_OS_CONFIG, None, "")
 _OS_BUILDS = Ref(MACHINE_OS_BUILD, None, "")
 HOST_OBJECTS = (
-    POOLS, _OS_CONFIGS, _OS_BUILDS, CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE
+    POOLS, _OS_CONFIGS, _OS_BUILDS, CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF,
+    *(ref for ref in SINGLE if ref != POOL_REF),
 )  # fmt: skip
-NEVER_WATCHED = frozenset({POOLS, POOL_REF, HOSTS_REF})
-"""The order of a transition's steps depends on these, and a watch may be behind."""
+_KUBELET_CONFIGS = Ref(KUBELET_CONFIG, None, "")
+OPTIONAL = (_KUBELET_CONFIGS, ROLE_REF)
+"""An account that may not read these can still move hosts."""
+LABELLED = Ref(NAMESPACE, None, "")
+"""Listed with the selector `NAMESPACE_LABEL`."""
+ORDERED = (POOLS, HOSTS_REF)
+"""The order of a transition's steps depends on these, so its observations list them: a watch may be behind."""
 
 
-def settings(namespace: str, keys: Iterable[TenantKey]) -> set[Ref]:
-    """Return what `read_tenant` reads, as far as it may be watched."""
-    return {*HOST_OBJECTS, *(key.ref(namespace) for key in keys)} - NEVER_WATCHED
+def tenant_keys(namespace: str) -> set[Ref]:
+    return {key.ref(namespace) for key in TenantKey}
 
 
 async def read_tenant(
@@ -55,7 +62,6 @@ async def read_tenant(
     *,
     namespace: str,
     known: Mapping[Ref, Listing] | None = None,
-    keys: Iterable[TenantKey] = TenantKey,
 ) -> HostSide:
     """Read the tenant.
 
@@ -63,7 +69,6 @@ async def read_tenant(
         cluster: its API server.
         namespace: its OVN-Kubernetes namespace.
         known: current listings that the caller already has.
-        keys: the objects of OVN-Kubernetes to read.
 
     Raises:
         ClusterError: the tenant does not respond.
@@ -71,7 +76,11 @@ async def read_tenant(
 
     """
     source = dict(known or {})
-    unread = [ref for ref in (*HOST_OBJECTS, NODES, *(key.ref(namespace) for key in keys)) if ref not in source]
+    unread = [
+        ref
+        for ref in dict.fromkeys((*HOST_OBJECTS, *OPTIONAL, NODES, *sorted(tenant_keys(namespace), key=str)))
+        if ref not in source
+    ]
     source |= zip(unread, await map_concurrently(lambda ref: once.listed(cluster, ref), unread), strict=True)
     reduced = {NODES: source[NODES].reduced(tenant_node), CARDS: source[CARDS].reduced(card_state)}
     tenant = clusters.tenant_cluster(
@@ -88,7 +97,9 @@ async def read_tenant(
             f"{cluster.access.host}.",
             "Name the kubeconfig of the tenant's administrator with --tenant-kubeconfig.",
         )
-    labelled = await once.listed(cluster, Ref(NAMESPACE, None, ""), labels=NAMESPACE_LABEL)
+    labelled = source.get(LABELLED) or await once.listed(cluster, LABELLED, labels=NAMESPACE_LABEL)
+    found |= {ref: source[ref] for ref in OPTIONAL}
+    configs = found[_KUBELET_CONFIGS]
     live = {Ref(ref.kind, ref.namespace, name_of(obj)): obj for ref, each in found.items() for obj in each.objects}
     return HostSide(
         tenant=tenant,
@@ -102,4 +113,5 @@ async def read_tenant(
         labelled_namespaces=tuple(map(name_of, labelled.objects)),
         os_configs=found[_OS_CONFIGS].objects,
         os_builds=found[_OS_BUILDS].objects,
+        kubelet_configs=None if configs.visibility is Visibility.FORBIDDEN else configs.objects,
     )

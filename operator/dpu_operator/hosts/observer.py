@@ -1,4 +1,4 @@
-"""Observes both clusters again and again during a hand-over or take-back.
+"""Observes both clusters again and again, for a command or for the operator.
 
 The collections that grow with the cluster are listed once and then watched, and so are the tenant's settings during a
 rollout. Each observation then costs a few small requests, and two more for each host that is read in detail.
@@ -7,17 +7,28 @@ rollout. Each observation then costs a few small requests, and two more for each
 import dataclasses
 import datetime as dt
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, aclosing
 from typing import Protocol
 
 from dpu_operator.hosts import host_readiness
 from dpu_operator.hosts.inventory import InventoryReader
 from dpu_operator.hosts.model import Inventory, Readiness
-from dpu_operator.hosts.observe import CARDS, NODES, POOLS, read_tenant, settings
+from dpu_operator.hosts.observe import (
+    CARDS,
+    HOST_OBJECTS,
+    LABELLED,
+    NODES,
+    OPTIONAL,
+    ORDERED,
+    POOLS,
+    read_tenant,
+    tenant_keys,
+)
 from dpu_operator.hosts.plan.names import MANAGER, POOL_REF
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL
 from dpu_operator.hosts.verify.verifier import Verifier
 from dpu_operator.hosts.watched_list import WatchedList
 from dpu_operator.kube.access import Access
@@ -25,8 +36,8 @@ from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.checks import CheckLine
-from dpu_operator.model.clusters import InfraCluster, TenantKey
-from dpu_operator.model.fields import map_at, name_of, text_at
+from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
+from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, map_at, name_of, text_at
 from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OVN_KUBE_CONFIG, POD, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import clusters, once, snapshot
@@ -43,13 +54,46 @@ class InfraSource(Protocol):
 
     async def read(self) -> InfraCluster: ...
 
+    def known(self, namespace: str) -> Mapping[Ref, Listing]:
+        """Return the tenant's objects that need not be read again."""
+
     async def aclose(self) -> None: ...
 
 
-def connect(config: Obj, tenant: Access, infra: Access | None) -> AbstractAsyncContextManager["Observer"]:
-    """Return a command's observer for `async with`. A take-back passes no `infra`, because that cluster may be gone."""
-    source = _AdministratorsInfra(Cluster(infra), config) if infra else None
-    return aclosing(Observer(Cluster(tenant, manager=MANAGER), source, namespace=config["spec"]["tenantNamespace"]))
+class OperatorsView:
+    """Both clusters as the operator's watches have them, which costs no request."""
+
+    def __init__(
+        self, client: Cluster, infra: Callable[[], Awaitable[InfraCluster]], tenant: Callable[[], TenantCluster]
+    ) -> None:
+        self.client, self._infra, self._tenant = client, infra, tenant
+
+    async def read(self) -> InfraCluster:
+        return dataclasses.replace(await self._infra(), operator_running=True)
+
+    def known(self, namespace: str) -> Mapping[Ref, Listing]:
+        tenant = self._tenant()
+        found = {key.ref(namespace): tenant.seen(key) for key in TenantKey}
+        return {
+            ref: Listing((each.object,) if each.object else (), Visibility.PRESENT if each.settled else each.visibility)
+            for ref, each in found.items()
+        }
+
+    async def aclose(self) -> None:
+        """Leave the client open for the operator."""
+
+
+def connect(
+    config: Obj, tenant: Access, infra: Access | None, *, preview: bool = False
+) -> AbstractAsyncContextManager["Observer"]:
+    """Return a command's observer for `async with`.
+
+    A take-back passes no `infra`, because that cluster may be gone. A `preview` shows what the operator would see if
+    the resource had the `spec.hosts` of `config`.
+    """
+    source = _AdministratorsInfra(Cluster(infra), config, preview=preview) if infra else None
+    namespace = config["spec"]["tenantNamespace"]
+    return aclosing(Observer(Cluster(tenant, manager=MANAGER), source, namespace=namespace, by_operator=preview))
 
 
 class Observer:
@@ -59,19 +103,19 @@ class Observer:
         tenant: its API server. It is closed with the observer.
         infra: None in a take-back.
         namespace: the tenant's namespace of OVN-Kubernetes.
-        keys: the objects of OVN-Kubernetes to read.
+        by_operator: whether the observations are for `spec.hosts`.
 
     """
 
     def __init__(
-        self, tenant: Cluster, infra: InfraSource | None, *, namespace: str, keys: Iterable[TenantKey] = TenantKey
+        self, tenant: Cluster, infra: InfraSource | None, *, namespace: str, by_operator: bool = False
     ) -> None:
         self.tenant = tenant
         self.inventory = InventoryReader(tenant)
         self._infra = infra
-        self._namespace, self._keys = namespace, tuple(keys)
+        self._namespace, self._by_operator = namespace, by_operator
         self._tenant_lists = {
-            NODES: WatchedList(tenant, NODES, keep=_without_images),
+            NODES: WatchedList(tenant, NODES, keep=_without_images, relevant=_marks),
             CARDS: WatchedList(tenant, CARDS),
         }
         self._rendered: dict[str, Obj] = {}
@@ -88,14 +132,30 @@ class Observer:
 
     def watch_settings(self) -> None:
         """Watch the tenant's settings from now on. That pays off only if many observations follow."""
-        for ref in settings(self._namespace, self._keys):
-            self._tenant_lists.setdefault(ref, WatchedList(self.tenant, ref))
+        self._watch({*HOST_OBJECTS, *OPTIONAL, LABELLED, *tenant_keys(self._namespace)} - set(ORDERED))
+
+    def watch_everything(self, on_change: Callable[[], None]) -> None:
+        """Watch all that an observation without named hosts needs, and call `on_change` when that changes."""
+        self._watch((*HOST_OBJECTS, *OPTIONAL, LABELLED))
+        for each in self._tenant_lists.values():
+            each.on_change = on_change
+
+    def _watch(self, refs: Iterable[Ref]) -> None:
+        for ref in refs:
+            labels = NAMESPACE_LABEL if ref == LABELLED else None
+            self._tenant_lists.setdefault(ref, WatchedList(self.tenant, ref, labels=labels))
+
+    async def rest(self) -> None:
+        """Release what only checks and transitions need."""
+        used, self.inventory, self._rendered = self.inventory, InventoryReader(self.tenant), {}
+        await used.aclose()
 
     async def observe(self, names: Collection[str] = ()) -> Observation:
         """Read both clusters, and the pods and configurations of the named hosts."""
         with user_errors(self.tenant.access, "read the whole cluster", which="tenant"):
-            listings = await map_concurrently(WatchedList.read, self._tenant_lists.values())
-            known = dict(zip(self._tenant_lists, listings, strict=True))
+            watched = {ref: each for ref, each in self._tenant_lists.items() if not (names and ref in ORDERED)}
+            known = dict(self._infra.known(self._namespace)) if self._infra else {}
+            known.update(zip(watched, await map_concurrently(WatchedList.read, watched.values()), strict=True))
             nodes = {name_of(node): node for node in known[NODES].objects}
             present = [name for name in names if name in nodes]
             # The watch may not have delivered this command's last write yet.
@@ -104,7 +164,7 @@ class Observer:
             ):
                 nodes |= {name_of(node): node for node in listing.objects}
             known[NODES] = known[NODES]._replace(objects=tuple(nodes.values()))
-            side = await read_tenant(self.tenant, namespace=self._namespace, known=known, keys=self._keys)
+            side = await read_tenant(self.tenant, namespace=self._namespace, known=known)
             pods = await map_concurrently(self._pods_on, present)
             if present:
                 current = {pool_state.machine_state(nodes[name])[0] for name in present}
@@ -112,7 +172,8 @@ class Observer:
         infra = await self._infra.read() if self._infra else None
         if infra is not None:
             snapshot.require_tenant(side.tenant, infra)
-        return Observation(side, nodes, dict(zip(present, pods, strict=True)), dict(self._rendered), infra)
+        now, detailed = infra.now if infra else dt.datetime.now(dt.UTC), dict(zip(present, pods, strict=True))
+        return Observation(side, nodes, detailed, dict(self._rendered), infra, now, self._by_operator)
 
     async def readiness(self, host: HostState, dpu: ServingDpu, inventory: Inventory) -> tuple[ServingDpu, Readiness]:
         """Read what the checks before a hand-over need in addition, including the permissions of the DPU."""
@@ -157,14 +218,22 @@ def _without_images(node: Obj) -> Obj:
     return node | {"status": {key: value for key, value in map_at(node, "status").items() if key != "images"}}
 
 
+def _marks(node: Obj) -> object:
+    return labels_of(node), annotations_of(node), node.get("spec"), is_ready(node), dig(node, "status", "allocatable")
+
+
 class _AdministratorsInfra:
     """Reads the infra cluster for a command, whose resource may come from a file."""
 
-    def __init__(self, client: Cluster, config: Obj) -> None:
-        self.client, self._config = client, config
+    def __init__(self, client: Cluster, config: Obj, *, preview: bool) -> None:
+        self.client, self._config, self._preview = client, config, preview
         namespace = config["metadata"]["namespace"]
         pods = WatchedList(client, Ref(POD, namespace, ""), labels=OPERAND_SELECTOR, keep=operand_pod)
         self._lists = {NODES: WatchedList(client, NODES, keep=infra_node), Ref(POD, namespace, OPERAND_SELECTOR): pods}
+
+    def known(self, namespace: str) -> Mapping[Ref, Listing]:
+        del namespace
+        return {}
 
     async def aclose(self) -> None:
         await self.client.close()
@@ -180,7 +249,7 @@ class _AdministratorsInfra:
             source.update(zip(refs, await map_concurrently(lambda ref: once.listed(api, ref), refs), strict=True))
         live = source[resource].one(resource.name).object
         meta = {**meta, "uid": text_at(live, "metadata", "uid")}
-        spec = self._config["spec"] | {"hosts": map_at(live, "spec", "hosts")}  # what the operator acts on
+        spec = self._config["spec"] | ({} if self._preview else {"hosts": map_at(live, "spec", "hosts")})
         config = {**self._config, "metadata": meta, "spec": spec, "status": map_at(live, "status")}
         now = dt.datetime.now(dt.UTC)
         return clusters.infra_cluster(source, config, others=(), delivery=snapshot.delivery(source), now=now)

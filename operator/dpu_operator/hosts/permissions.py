@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from dpu_operator.hosts import inventory
-from dpu_operator.hosts.observe import HOST_OBJECTS, NEVER_WATCHED
+from dpu_operator.hosts.observe import HOST_OBJECTS, OPTIONAL
 from dpu_operator.hosts.plan.admission import ROLE_REF
 from dpu_operator.hosts.plan.names import HOSTS_REF
 from dpu_operator.kube.client import Cluster
@@ -24,9 +24,7 @@ class Permission(NamedTuple):
 
 
 def needed(*, verify: bool) -> Iterator[Permission]:
-    for ref in HOST_OBJECTS:
-        if ref.kind not in inventory.KINDS:
-            yield Permission(ref, ("list",) if ref in NEVER_WATCHED else _WATCH)
+    yield from (Permission(ref, _WATCH) for ref in (*HOST_OBJECTS, *OPTIONAL) if ref.kind not in inventory.KINDS)
     yield from (_on_all(kind, *_WATCH) for kind in inventory.KINDS)
     yield from (_on_all(kind, "list") for kind in (kinds.MACHINE_CONFIG, kinds.NETWORK_STATE))
     yield _on_all(kinds.NODE, "patch")
@@ -34,7 +32,7 @@ def needed(*, verify: bool) -> Iterator[Permission]:
     yield Permission(Ref(kinds.SRIOV_POLICY, SRIOV_NAMESPACE, ""), ("create", "patch"))
     yield Permission(HOSTS_REF, ("create", "patch"))
     # Without `escalate`, the account would need to be allowed to impersonate every node itself.
-    yield Permission(ROLE_REF, ("list", "patch", "escalate"))
+    yield Permission(ROLE_REF, ("patch", "escalate"))
     if verify:
         yield _on_all(kinds.NAMESPACE, "get", "create", "delete")
         yield from (_on_all(kind, "create") for kind in (kinds.POD, kinds.SERVICE_ACCOUNT))

@@ -1,73 +1,75 @@
 """The hand-over or take-back of one host: its checks, and one step for each observation.
 
-The next step is planned from a fresh observation each time. The only state that outlives the command is on the host's
-Node, so it can be interrupted at any point and resumes when it is run again.
+The next step is planned from a fresh observation each time. All state that matters is on the host's Node, so a command
+or the operator can be stopped at any point, and either of them can continue.
 """
 
-import enum
+import asyncio
 import time
-from collections.abc import Collection, Sequence
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from typing import TypeVar
 
 from dpu_operator.apply.eviction import EvictionState, evict
 from dpu_operator.hosts.model import Readiness
-from dpu_operator.hosts.mover import COMMAND, Mover
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import hand_over, steps, take_back
+from dpu_operator.hosts.plan.agenda import MESSAGE_LIMIT
 from dpu_operator.hosts.plan.checks import preflight
-from dpu_operator.hosts.plan.checks.placement import Placement, is_accepted
+from dpu_operator.hosts.plan.checks.placement import Placement, is_accepted, option_for
+from dpu_operator.hosts.plan.names import UNVERIFIED
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import replacements
+from dpu_operator.hosts.plan.schedule import recorded_time
+from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import HostState
-from dpu_operator.hosts.plan.steps import Action, Phase, Verify, Wait, pod_name, remaining
+from dpu_operator.hosts.plan.steps import Action, Phase, Step, Verify, Wait, pod_name, remaining
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.kube.concurrency import map_concurrently
-from dpu_operator.kube.user_errors import user_errors
+from dpu_operator.kube.concurrency import cancel_and_wait, map_concurrently
+from dpu_operator.kube.user_errors import ClusterUnreachableError, LoginError, user_errors
 from dpu_operator.model.checks import CheckLine, CheckResult
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref, ref_of
-from dpu_operator.model.shell import quoted
-from dpu_operator.plan.nodes.host_label import EVICTED, MOVED_BY, HostProgress, is_in_transition
+from dpu_operator.plan.nodes.host_label import (
+    ATTEMPT,
+    EVICTED,
+    FAILED_CHECKS,
+    FAILURE,
+    MOVED_BY,
+    PROGRESS,
+    SINCE,
+    WARNINGS,
+    is_in_transition,
+)
 from dpu_shared.errors import UserError
+from dpu_shared.safe_text import bounded
 
 ERROR, REJECTED, TIMED_OUT, INTERRUPTED = 1, 3, 4, 130
 """Exit codes."""
 REPLACEMENT_TIMEOUT = 120.0
-"""Seconds for which evicted workloads may stay Pending after their host is back."""
+"""Seconds for which evicted workloads may stay Pending after the last host is back."""
 _SHOWN = 10
-_FINISHED: dict[str | None, str] = {
-    HostProgress.HANDING_OVER: HostProgress.HANDED_OVER,
-    HostProgress.TAKING_BACK: HostProgress.TAKEN_BACK,
-}
-"""An earlier move may finish before a command's first write. That reverses nothing."""
-"""Maximum number of node names in one message."""
-
-
-class Status(enum.StrEnum):
-    """How far this command has got with a host. The values appear in JSON."""
-
-    NOT_STARTED = "NotStarted"
-    IN_PROGRESS = "InProgress"
-    DONE = "Done"
-    FAILED = "Failed"
+"""The most node names in one message, and the most warnings on one Node."""
+_ADVICE = "The host stays cordoned. Fix the cause and run this again, add --no-verify to accept it, or take it back."
+_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True)
 class HostFailure:
-    """Why the command has given up on a host."""
+    """Why a host has failed."""
 
     code: int
     lines: tuple[str, ...]
     by_check: bool = False
-    """Whether a check failed, in which case the command has not changed the host."""
+    """Whether a check failed, in which case the host was not changed."""
     cause: tuple[str, ...] = ()
     """`lines` without the advice that applies only to a command, if they have any."""
 
     @property
     def summary(self) -> str:
-        return " ".join(self.cause or self.lines)
+        return bounded(" ".join(self.cause or self.lines), MESSAGE_LIMIT)
 
 
 class Transition:
@@ -76,8 +78,8 @@ class Transition:
     Args:
         name: the host.
         seen: the first observation.
-        verify: whether to verify a hand-over. If None, only a verification that an earlier command began is finished.
-        mover: who moves the host.
+        settings: those of `spec.hosts`, or the options of a command. They may be replaced at any time.
+        owner: the OVNKubeConfig for which the operator moves the host. Empty for a command.
 
     """
 
@@ -85,30 +87,20 @@ class Transition:
     phases: Sequence[Phase]
     """The phases that remain."""
 
-    def __init__(self, name: str, seen: Observation, *, verify: bool | None, mover: Mover = COMMAND) -> None:
-        if name not in seen.nodes:
-            raise _unknown_node(name, seen)
-        self.name = name
-        self.mover = mover
-        self.verifies = seen.infra is not None and (seen.host(name).is_unverified if verify is None else verify)
-        self.status = Status.NOT_STARTED
+    def __init__(self, name: str, seen: Observation, settings: HostsSettings, owner: str = "") -> None:
+        self.name, self.settings, self._owner = name, settings, owner
         self.lines: Sequence[str] = ()
-        """What it is doing or waiting for, and its result once it has finished."""
+        """What it is doing or waiting for."""
         self.failure: HostFailure | None = None
         self.checks: list[CheckLine] = []
         self.warnings: list[str] = []
-        """Shown with its result."""
-        self._replacement_deadline: float | None = None
+        """Those of its verification and its steps."""
+        self.written: set[str] = set()
+        """The annotations that it has written to the Node."""
+        self._verification: asyncio.Task[list[CheckLine]] | None = None
         self._retry_at = 0.0
         """The monotonic time before which no eviction is repeated, because of a Retry-After."""
-        self._own_progress = (
-            (HostProgress.HANDING_OVER, HostProgress.HANDED_OVER)
-            if seen.infra
-            else (HostProgress.TAKING_BACK, HostProgress.TAKEN_BACK)
-        )
         self.plan(seen)
-        self._initial_progress: str | None = self.host.progress
-        """What the Node may show until this command has recorded its own direction."""
 
     @property
     def is_under_way(self) -> bool:
@@ -121,8 +113,8 @@ class Transition:
         return any(isinstance(each.step, Action) for each in self.phases)
 
     @property
-    def awaits_verification(self) -> bool:
-        return bool(self.phases) and isinstance(self.phases[0].step, Verify)
+    def next_step(self) -> Step | None:
+        return self.phases[0].step if self.phases else None
 
     def messages(self, result: CheckResult) -> tuple[str, ...]:
         """Return the messages of the last checks that had this result."""
@@ -136,96 +128,127 @@ class Transition:
 
         """
         if self.name not in seen.pods:
-            raise _unknown_node(self.name, seen)
-        self.host = seen.host(self.name)
+            known = ", ".join(sorted(seen.nodes)[:_SHOWN])
+            raise UserError(f"The tenant has no node {self.name}.", f"Use the name of a Node, such as: {known}.")
+        self._seen, self.host = seen, seen.host(self.name)
+        verify = self.host.is_unverified if self.settings.verify is None else self.settings.verify
+        self._verifies = verify and seen.infra is not None
         if seen.infra is None:
             self.phases = remaining(take_back.phases(self.host))
         elif dpu := seen.dpus.get(self.name):
-            self.phases = remaining(hand_over.phases(self.host, dpu, verify=self.verifies))
+            self.phases = remaining(hand_over.phases(self.host, dpu, verify=verify, unprepared=self._unprepared()))
         else:
             wait = Wait(f"a DPU to be mapped to {self.name}", f"See NodesMapped of OVNKubeConfig {seen.infra.owner}.")
             self.phases = [Phase(f"Map a DPU to {self.name}", wait)]
 
-    async def check(self, clusters: Observer, seen: Observation, placement: Placement) -> None:
+    def _unprepared(self) -> Iterator[Wait]:
+        for each in preflight.preparation(self.host, self._seen.dpus[self.name], self._seen.plan):
+            yield Wait(f"{self.name} to be prepared", each.message)
+
+    async def check(self, clusters: Observer, placement: Placement) -> None:
         """Run the checks, and fail if one does. A host that needs no change is not checked."""
-        dpu, readiness = seen.dpus.get(self.name), Readiness()
+        seen, dpu, readiness = self._seen, self._seen.dpus.get(self.name), Readiness()
         if seen.infra is None:
-            self.checks = await self.mover.compute(partial(preflight.before_take_back, self.host, placement))
-        elif dpu and hand_over.is_complete(self.host):
+            self.checks = await _compute(seen, partial(preflight.before_take_back, self.host, placement))
+        elif dpu and self.host.is_handed_over:
             self.checks = []
         else:
             if dpu:
                 dpu, readiness = await clusters.readiness(self.host, dpu, placement.inventory)
             checks = partial(preflight.before_hand_over, self.host, dpu, seen.plan, readiness, placement)
-            self.checks = await self.mover.compute(checks)
+            self.checks = await _compute(seen, checks)
         if failures := self.messages(CheckResult.FAILED):
             self.fail(HostFailure(REJECTED, failures, by_check=True))
 
-    async def advance(self, api: Cluster) -> None:
-        """Carry out the next step, if one remains."""
-        if self.host.progress in self._own_progress:
-            self._initial_progress = None
-        elif self.host.progress not in (self._initial_progress, _FINISHED.get(self._initial_progress)):
-            self.fail(HostFailure(REJECTED, ("Another command has reversed the direction, so this one stops.",)))
-            return
-        step = self.phases[0].step if self.phases else None
-        if self.is_under_way and self._claim and not (isinstance(step, Action) and step.patch and not step.evict):
-            step = Action(f"Take over {self.name} from the operator.", steps.node_patch(self.host))
-        if isinstance(step, Wait):
-            self.lines = [step.message]
-        elif isinstance(step, Action):
-            turn = nullcontext(None) if self.is_under_way else self.mover.turn(api, self.name)
-            with user_errors(api.access, "change nodes and evict pods", which="tenant"):
-                async with turn as wait:
-                    if wait:
-                        self.lines = [wait.message]
-                    else:
-                        await self._execute(api, step)
+    async def passes_checks(self, clusters: Observer) -> bool:
+        """Run the checks just before the start, and return whether none fails or is pending."""
+        inventory = await clusters.inventory.read(partial=False)
+        # In a large tenant the forecast takes seconds, so it is left out until the host no longer has to wait.
+        for hosts in ([], [self.name]) if self.messages(CheckResult.PENDING) else ([self.name],):
+            forecast = partial(Placement, self._seen, hosts, inventory, self.settings.allow_stranded)
+            await self.check(clusters, await _compute(self._seen, forecast))
+            if self.failure or self.messages(CheckResult.PENDING):
+                self.lines = self.failure.lines if self.failure else self.messages(CheckResult.PENDING)
+                return False
+        return True
 
-    @property
-    def _claim(self) -> Obj:
-        """The change of the Node's annotations that records who moves the host."""
-        return {} if self.host.annotations.get(MOVED_BY, "") == self.mover.name else {MOVED_BY: self.mover.name or None}
-
-    async def poll_replacements(self, clusters: Observer, accepted: Collection[str], *, others_return: bool) -> bool:
-        """Return whether the evicted workloads have started again. Fail if one takes too long.
+    async def advance(self, clusters: Observer, *, others_return: bool = False) -> bool:
+        """Carry out the next step. Return whether the host is finished, and the workloads that it has lost run again.
 
         Args:
-            clusters: the tenant.
-            accepted: the workloads that may stay Pending.
-            others_return: whether other hosts are under way. The time counts only once they offer their room again.
+            clusters: both clusters.
+            others_return: whether other hosts are under way. Pending workloads may be waiting for their room.
 
         """
-        if not self.host.evicted:
-            return True
-        found = replacements.pending(self.host, await clusters.inventory.read(partial=False))
-        pending = {name: pod for name, pod in sorted(found.items()) if not is_accepted(name, accepted)}
-        if not pending:
-            with user_errors(clusters.tenant.access, "change nodes", which="tenant"):
-                return await patch_node(
-                    clusters.tenant, self.name, steps.node_patch(self.host, annotations={EVICTED: None})
-                )
-        details = {name: f"Pod {pod_name(pod)} is Pending. {steps.pod_status(pod)}" for name, pod in pending.items()}
-        self.lines = [Wait(f"{name} to run again", detail).message for name, detail in details.items()]
-        if others_return:
-            return False
-        self._replacement_deadline = self._replacement_deadline or time.monotonic() + REPLACEMENT_TIMEOUT
-        if time.monotonic() >= self._replacement_deadline:
-            lines = [f"{name} lacks a replica after its eviction. {detail}" for name, detail in details.items()]
-            advice = f"Fix the cause and run this again, or add --allow-stranded {' '.join(map(quoted, pending))}."
-            self.fail(HostFailure(REJECTED, (*lines, advice), cause=tuple(lines)))
+        step, api = self.next_step, clusters.tenant
+        try:
+            with user_errors(api.access, "change nodes and evict pods", which="tenant"):
+                if self._needs_claim() and not (isinstance(step, Action) and step.begins):
+                    self.lines = ()
+                    await self.record(api, self._claim())
+                elif isinstance(step, Action):
+                    await self._execute(api, step)
+                elif isinstance(step, Wait):
+                    self.lines = [step.message]
+                elif isinstance(step, Verify):
+                    await self._verify(clusters)
+                else:
+                    return await self._replacements_run(clusters, others_return=others_return)
+        except UserError as error:
+            self.report(error)
         return False
 
-    def finish(self, seen: Observation) -> None:
-        dpu = seen.dpus.get(self.name)
-        result = f"{dpu.name} provides the network of {self.name}." if dpu else f"{self.name} has its own network."
-        if self.host.cordoned:
-            uncordon = f"`kubectl uncordon {quoted(self.name)}`"
-            result += f" It is still cordoned; {uncordon} in the tenant makes it schedulable."
-        self.status, self.lines = Status.DONE, [*self.warnings, result]
+    def report(self, error: UserError) -> None:
+        """Wait for a cluster that is unreachable, and fail for any other error."""
+        if isinstance(error, ClusterUnreachableError):
+            subject = "you to log in again in another terminal" if isinstance(error, LoginError) else "the API server"
+            self.lines = [Wait(subject, error.message).message]
+        else:
+            self.fail(HostFailure(ERROR, (f"error: {error.message}", error.hint), cause=(error.message,)))
 
     def fail(self, failure: HostFailure) -> None:
-        self.status, self.failure, self.lines = Status.FAILED, failure, failure.lines
+        self.failure, self.lines = failure, failure.lines
+
+    async def record(self, api: Cluster, annotations: Obj, patch: Obj | None = None) -> bool:
+        """Annotate the Node, alone or as part of a patch. Return False if it has changed since it was observed."""
+        patch = patch or steps.node_patch(self.host)
+        annotations = annotations | patch["metadata"]["annotations"]
+        if PROGRESS in annotations:
+            annotations[SINCE] = self._seen.now.isoformat()
+        try:
+            metadata = patch["metadata"] | {"annotations": annotations}
+            await api.merge_patch(Ref(NODE, None, self.name), patch | {"metadata": metadata})
+        except ApiError as error:
+            if error.conflict or error.not_found:
+                return False
+            raise
+        self.written.update(annotations)
+        return True
+
+    async def aclose(self) -> None:
+        """Stop the verification, and wait until it has deleted its namespace."""
+        task, self._verification = self._verification, None
+        await cancel_and_wait(task)
+
+    def _needs_claim(self) -> bool:
+        """Return whether the Node does not show this attempt yet. Each run of a command is a new one."""
+        notes = self.host.annotations
+        if self._owner:
+            return (notes.get(MOVED_BY), notes.get(ATTEMPT)) != (self._owner, str(self.settings.attempt))
+        has_state = self.is_under_way or self.host.evicted or (self._verifies and self.phases)
+        return bool(has_state) and (MOVED_BY in notes or SINCE not in self.written)
+
+    def _claim(self) -> Obj:
+        """Return the annotations that record who moves the host, and since when."""
+        claim = {MOVED_BY: self._owner or None, ATTEMPT: str(self.settings.attempt) if self._owner else None}
+        claim |= {SINCE: self._seen.now.isoformat(), FAILURE: None, FAILED_CHECKS: None}
+        return claim | ({UNVERIFIED: ""} if self._verifies and self.phases else {})
+
+    def _with_warnings(self, warnings: Sequence[str], *, keep: bool = True) -> Obj:
+        """Return the annotation that keeps warnings for the status. A command prints them instead."""
+        earlier = text_at(self.host.annotations, WARNINGS).splitlines() if keep else []
+        lines = list(dict.fromkeys([*earlier, *(bounded(each, MESSAGE_LIMIT) for each in warnings)]))
+        return {WARNINGS: "\n".join(lines[-_SHOWN:]) if lines and self._owner else None}
 
     async def _execute(self, api: Cluster, action: Action) -> None:
         if action.evict and time.monotonic() < self._retry_at:
@@ -235,13 +258,22 @@ class Transition:
             return
         if action.apply:
             await api.apply(ref_of(action.apply), action.apply)
-        if action.patch:
-            metadata = action.patch["metadata"] | {"annotations": action.patch["metadata"]["annotations"] | self._claim}
-            if not await patch_node(api, self.name, action.patch | {"metadata": metadata}):
-                self.lines = ()
-                return
-            self._initial_progress = None
+        if action.patch and not await self._patch(api, action):
+            self.lines = ()
+            return
+        self.warnings += action.warnings
         self.lines = [action.message]
+
+    async def _patch(self, api: Cluster, action: Action) -> bool:
+        annotations = self._with_warnings(action.warnings) if action.warnings else {}
+        if action.begins:
+            annotations = self._claim() | self._with_warnings(self.messages(CheckResult.WARNING), keep=False)
+        try:
+            return await self.record(api, annotations | (action.optional or {}), action.patch)
+        except ApiError as error:
+            if not action.optional or error.status not in (403, 422):
+                raise
+        return await self.record(api, annotations, action.patch)
 
     async def _evict(self, api: Cluster, pod: Obj) -> str:
         """Evict a pod. Return a message if that has to be repeated."""
@@ -254,43 +286,74 @@ class Transition:
         }.get(result.state)
         return Wait(subject, f"The tenant says{steps.quoted(result.message)}.").message if subject else ""
 
+    async def _verify(self, clusters: Observer) -> None:
+        """Start or poll the verification, which runs in the background, and record its result on the Node."""
+        labels = self.settings.verification_labels
+        task = self._verification = self._verification or asyncio.create_task(
+            clusters.verify(self._seen, self.name, labels)
+        )
+        if not task.done():
+            self.lines = [f"Verifying {self.name} with real traffic."]
+            return
+        try:
+            lines = task.result()
+        except ClusterUnreachableError:
+            self._verification = None
+            raise
+        except UserError as error:
+            checks, cause = "it could not run", (error.message, error.hint)
+            failure = HostFailure(ERROR, (f"error: {error.message}", error.hint, _ADVICE), cause=cause)
+        else:
+            checks = ", ".join(line.name for line in lines if line.result is CheckResult.FAILED)
+            failed = _messages(lines, CheckResult.FAILED)
+            failure = HostFailure(REJECTED, (*failed, _ADVICE), cause=failed)
+            self.warnings = list(_messages(lines, CheckResult.WARNING))
+        annotations = {FAILURE: failure.summary} if checks else self._with_warnings(self.warnings) | {UNVERIFIED: None}
+        # After a conflict, the next step records the same result.
+        if await self.record(
+            clusters.tenant, annotations, hand_over.failure_record(self.host, checks) if checks else None
+        ):
+            self._verification = None
+            if checks:
+                self.fail(failure)
+
+    async def _replacements_run(self, clusters: Observer, *, others_return: bool) -> bool:
+        """Return whether the evicted workloads have started again. Fail if one takes too long."""
+        if not self.host.evicted:
+            return True
+        found = replacements.pending(self.host, await clusters.inventory.read(partial=False))
+        accepted = self.settings.allow_stranded
+        pending = {name: pod for name, pod in sorted(found.items()) if not is_accepted(name, accepted)}
+        if not pending:
+            return await self.record(clusters.tenant, {EVICTED: None, FAILURE: None})
+        details = {name: f"Pod {pod_name(pod)} is Pending. {steps.pod_status(pod)}" for name, pod in pending.items()}
+        self.lines = [Wait(f"{name} to run again", detail).message for name, detail in details.items()]
+        last_return = max(filter(None, map(recorded_time, self._seen.nodes.values())), default=self._seen.now)
+        if not others_return and (self._seen.now - last_return).total_seconds() >= REPLACEMENT_TIMEOUT:
+            lines = [f"{name} lacks a replica after its eviction. {detail}" for name, detail in details.items()]
+            again = "" if self._owner else " and run this again"
+            self.fail(
+                HostFailure(REJECTED, (*lines, f"Fix the cause{again}, or add {option_for(self.host, pending)}."))
+            )
+        return False
+
 
 async def check_all(
-    clusters: Observer, names: Sequence[str], *, verify: bool | None, accepted: Collection[str], mover: Mover = COMMAND
+    clusters: Observer, seen: Observation, names: Sequence[str], settings: HostsSettings, moving: Sequence[str] = ()
 ) -> list[Transition]:
-    """Return the checked transitions of these hosts, in the order in which they start.
-
-    Args:
-        clusters: both clusters, or only the tenant for a take-back.
-        names: the hosts.
-        verify: as for `Transition`.
-        accepted: the workloads that may be left without a node.
-        mover: who moves the hosts.
-
-    """
-    seen = await clusters.observe(names)
-    transitions = [Transition(name, seen, verify=verify, mover=mover) for name in names]
-    moving = [each.name for each in transitions if each.changes_host]
-    placement = Placement(seen, moving, await clusters.inventory.read(partial=True), accepted)
-    await map_concurrently(lambda each: each.check(clusters, seen, placement), transitions)
-    for each in transitions:
-        if not (each.failure or each.phases or each.host.evicted):
-            each.finish(seen)
-    # A host that has moved but is not finished goes first: whatever is wrong with it may happen to the others too.
-    return sorted(transitions, key=lambda each: each.changes_host)
+    """Return the checked transitions of these hosts. The forecast is for them and for those in `moving`, together."""
+    transitions = [Transition(name, seen, settings) for name in names]
+    moving = list(dict.fromkeys([*moving, *(each.name for each in transitions if each.changes_host)]))
+    inventory = await clusters.inventory.read(partial=True)
+    placement = await _compute(seen, partial(Placement, seen, moving, inventory, settings.allow_stranded))
+    await map_concurrently(lambda each: each.check(clusters, placement), transitions)
+    return transitions
 
 
-def _unknown_node(name: str, seen: Observation) -> UserError:
-    known = ", ".join(sorted(seen.nodes)[:_SHOWN])
-    return UserError(f"The tenant has no node {name}.", f"Use the name of a Node, such as: {known}.")
+async def _compute(seen: Observation, function: Callable[[], _Result]) -> _Result:
+    """Call a pure function that can take seconds. In the operator, all tenants share the event loop."""
+    return await asyncio.to_thread(function) if seen.by_operator else function()
 
 
-async def patch_node(api: Cluster, node: str, patch: Obj) -> bool:
-    """Patch a Node. Return False if it has changed or was deleted since it was observed."""
-    try:
-        await api.merge_patch(Ref(NODE, None, node), patch)
-    except ApiError as error:
-        if error.conflict or error.not_found:
-            return False
-        raise
-    return True
+def _messages(lines: list[CheckLine], result: CheckResult) -> tuple[str, ...]:
+    return tuple(f"Check {line.name}: {line.message}" for line in lines if line.result is result)

@@ -1,4 +1,4 @@
-"""A collection that a hand-over or take-back lists once, and then keeps current with a watch."""
+"""A collection that is listed once, and then kept current with a watch."""
 
 import asyncio
 from collections.abc import Callable
@@ -21,11 +21,20 @@ class WatchedList:
 
     The operator's `ListWatch` retries in the background and keeps old objects meanwhile. A command has to report an
     outage instead, so here a watch that ends for any reason makes the next `read` list again, and raise the error.
+    `on_change` is called when an object differs in what `relevant` returns, and when the watch ends.
     """
 
     def __init__(
-        self, cluster: Cluster, ref: Ref, *, labels: str | None = None, keep: Callable[[Obj], Obj] = lambda obj: obj
+        self,
+        cluster: Cluster,
+        ref: Ref,
+        *,
+        labels: str | None = None,
+        keep: Callable[[Obj], Obj] = lambda obj: obj,
+        relevant: Callable[[Obj], object] = lambda obj: obj,
     ) -> None:
+        self.on_change: Callable[[], None] = lambda: None
+        self._relevant = relevant
         self._cluster = cluster
         self._ref = ref
         self._name = ref.name or None
@@ -79,6 +88,7 @@ class WatchedList:
                     silence.reschedule(asyncio.get_running_loop().time() + SILENCE)
                     if event != "BOOKMARK":
                         self._store(full_name(obj), None if event == "DELETED" else self._keep(obj))
+        self.on_change()
 
     def _store(self, name: str, obj: Obj | None) -> None:
         before = self._objects.get(name)
@@ -86,6 +96,8 @@ class WatchedList:
             self._objects.pop(name, None)
         else:
             self._objects[name] = obj
+        if before is None or obj is None or self._relevant(before) != self._relevant(obj):
+            self.on_change()
         if share := self._share:
             growth = estimate_memory(obj or {}) - estimate_memory(before or {})
             share.resize(memory=share.memory + growth, objects=len(self._objects))

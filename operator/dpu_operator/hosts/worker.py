@@ -1,45 +1,51 @@
-"""Moves the hosts of `spec.hosts`, beside the reconcile loop of their OVNKubeConfig.
+"""Runs the passes over the hosts of one OVNKubeConfig beside its reconcile loop, and reports them in its status.
 
-Each reconcile offers its snapshot. The worker starts a session for each direction that has hosts to move, so that a
-stuck hand-over never holds up a take-back. A session can be cancelled at any point: the next one continues from the
-state of the Nodes.
+One task lives for as long as the resource has hosts and the tenant can be reached. No edit restarts it, because each
+pass reads the current settings.
 """
 
 import asyncio
+import contextlib
+import dataclasses
 import logging
 import time
-from collections.abc import Callable, Sequence
-from contextlib import aclosing
-from dataclasses import dataclass, field
-from functools import partial
+from collections.abc import Awaitable, Callable, Hashable
 from typing import Protocol
 
 from dpu_operator.apply.drain_worker import DrainSlots
-from dpu_operator.hosts import session
-from dpu_operator.hosts.observer import Observer
-from dpu_operator.hosts.plan import agenda, survey
-from dpu_operator.hosts.plan.agenda import Agenda, Stop
+from dpu_operator.hosts import maintainer, rollout
+from dpu_operator.hosts.maintainer import Maintainer
+from dpu_operator.hosts.observer import Observer, OperatorsView
+from dpu_operator.hosts.plan import agenda, drift
+from dpu_operator.hosts.plan.agenda import Agenda, PassResult
+from dpu_operator.hosts.plan.mapped import serving_dpus
 from dpu_operator.hosts.plan.names import MANAGER
-from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.survey import Direction
-from dpu_operator.hosts.session import OperatorMover, OperatorsInfra
-from dpu_operator.hosts.transition import TIMED_OUT, Status, Transition
+from dpu_operator.hosts.plan.schedule import Direction
+from dpu_operator.hosts.plan.standing import describe_result
+from dpu_operator.hosts.plan.survey import survey
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import cancel_and_wait
-from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
+from dpu_operator.kube.user_errors import ClusterUnreachableError
+from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, HostsReport, Truth
 from dpu_operator.plan.cluster_identity import verified
 from dpu_operator.plan.delivery.conflict import conflict
+from dpu_operator.plan.tenant.topology import detect
 from dpu_shared.errors import UserError
 
 logger = logging.getLogger(__name__)
 
-FIRST_RETRY, LONGEST_RETRY = 2.0, 120.0
-"""Seconds until a session is repeated for the same hosts. Each one lists the tenant's workloads."""
+REST_INTERVAL = 900.0
+"""Seconds between two passes without a change. They find drift in what the operator may list, but not watch."""
 MESSAGE_INTERVAL = 2.0
 """The least seconds between two updates of the hosts' messages, each of which writes the status."""
+_NODES_PER_SECOND = 200
+"""Limits how often changes start a pass, so that a large tenant's upgrade costs little."""
+_TOLERATED = 4
+"""Passes for which an error is not reported. It is often a cache that has not seen the last write yet."""
 
 
 class WorkerContext(Protocol):
@@ -53,176 +59,144 @@ class WorkerContext(Protocol):
         """Return a new client for a tenant's API server, with its own budget."""
 
 
-@dataclass(slots=True)
-class _Lane:
-    """The sessions of one direction."""
-
-    task: asyncio.Task[None] | None = None
-    hosts: tuple[str, ...] = ()
-    """Those of the last session."""
-    sessions: int = 0
-    """How many have ended for these hosts."""
-    failures: int = 0
-    """How many sessions in a row have ended with a problem."""
-    retry_at: float = 0.0
-    problem: str = ""
-    messages: dict[str, str] = field(default_factory=dict)
-    messages_at: float = 0.0
-    statuses: dict[str, Status] = field(default_factory=dict)
-
-
 class HostsWorker:
-    """Runs the sessions of one resource, and calls `on_change` when there is something new to report or to start."""
+    """Maintains the hosts of one resource, and calls `on_change` when there is something new to report."""
 
-    def __init__(self, controller: WorkerContext, infra: OperatorsInfra, *, on_change: Callable[[], None]) -> None:
-        self._controller = controller
-        self._infra = infra
-        self._on_change = on_change
-        self._lanes = {direction: _Lane() for direction in Direction}
-        self._inputs: tuple[HostsSettings, str] | None = None
-        self._stops: dict[Direction, Stop] | None = None
+    def __init__(self, controller: WorkerContext, view: OperatorsView, *, on_change: Callable[[], None]) -> None:
+        self._controller, self._view, self._on_change = controller, view, on_change
+        self._task: asyncio.Task[None] | None = None
+        self._fingerprint = ""
+        self._changed = asyncio.Event()
+        self._inputs: object = None
+        self._findings: PassResult | None = None
+        self._reported_at, self._pause = 0.0, 0.0
+        self._announced: set[Hashable] = set()
         self._notes: list[Condition] = []
         self._closed = False
 
     def is_needed(self, config: Obj) -> bool:
         """Return whether `offer` has anything to do for this resource."""
-        return not self._closed and (agenda.is_used(config) or self._inputs is not None)
+        return not self._closed and (agenda.is_used(config) or self._task is not None)
 
-    def offer(self, infra: InfraCluster, tenant: TenantCluster, access: Access | None) -> HostsReport | None:
-        """Start or cancel sessions as the snapshot requires, and return the progress."""
-        settings = HostsSettings.from_spec(infra.spec)
-        known = Stop.from_status(infra.config) if self._stops is None else self._stops.values()
-        stops = self._stops = {stop.direction: stop for stop in known if stop.attempt == settings.attempt}
-        self._restart_on_change((settings, access.fingerprint if access else ""))
+    def offer(
+        self, infra: InfraCluster, tenant: TenantCluster, access: Access | None, mapped: frozenset[str]
+    ) -> HostsReport | None:
+        """Start, wake or stop the passes, and return the report. `mapped` are the hosts that have a DPU."""
         if (why := _why_unknown(infra, tenant)) or access is None:
-            return agenda.unknown(infra.config, stops.values(), why or "the tenant's kubeconfig can't be used")
-        found = survey.survey(infra, tenant)
-        for direction in stops.keys() - {move.direction for move in found.moves}:
-            del stops[direction]
-        rules, keys = survey.rules_of(infra, tenant), tuple(filter(partial(_is_read, tenant), TenantKey))
-        for direction, lane in self._lanes.items():
-            if self._is_due(lane, Agenda(settings, found, stops).hosts(direction)):
-                mover = OperatorMover(rules, direction, self._controller.drain_slots[access.host])
-                work = self._work(lane, mover, access, namespace=infra.spec["tenantNamespace"], keys=keys)
-                lane.task = asyncio.create_task(work, name=f"{direction.verb} of hosts")
-                lane.task.add_done_callback(partial(self._ended, lane))
-        if "hosts" not in infra.spec and not found.moves:
-            self._inputs = None
-            return None
-        # A first problem is often a cache that has not seen the preparation or the admission yet.
-        problems = {
-            direction: lane.problem for direction, lane in self._lanes.items() if lane.problem and lane.failures > 1
-        }
-        messages = {host: text for lane in self._lanes.values() for host, text in lane.messages.items()}
-        return Agenda(settings, found, stops, problems, messages).report()
-
-    @property
-    def retry_in(self) -> float | None:
-        """The seconds until another offer may start a session, or None."""
-        waiting = (lane.retry_at for lane in self._lanes.values() if lane.hosts and lane.task is None)
-        moment = min(waiting, default=None)
-        return None if moment is None else max(moment - time.monotonic(), 1.0)
+            self._run_with(None, infra)
+            return agenda.unknown(infra.config, why or "the tenant's kubeconfig can't be used")
+        found = survey(infra, tenant)
+        self._run_with(access if found.moves or found.served else None, infra)
+        self._pause = len(tenant.nodes) / _NODES_PER_SECOND
+        if (inputs := (found, mapped, detect(tenant).version)) != self._inputs:
+            self._inputs = inputs
+            self._changed.set()
+        if self._task and self._findings is None and (last := agenda.last_problem(infra.config)):
+            return last
+        current = Agenda(found, self._findings or PassResult())
+        self._announce(current, infra, tenant)
+        return current.report() if "hosts" in infra.spec or found.moves else None
 
     def take_notes(self) -> list[Condition]:
-        """Return the starts and ends of hosts since the last call, for Events."""
+        """Return the Events since the last call."""
         notes, self._notes = self._notes, []
         return notes
 
     async def close(self) -> None:
-        """Cancel, and start no more sessions."""
+        """Cancel, and start no more passes."""
         self._closed = True
         await self.cancel()
 
     async def cancel(self) -> None:
-        await cancel_and_wait(*(lane.task for lane in self._lanes.values()))
-        self._inputs, self._lanes = None, {direction: _Lane() for direction in Direction}
+        await cancel_and_wait(self._task)
 
-    def _restart_on_change(self, inputs: tuple[HostsSettings, str]) -> None:
-        """Cancel the sessions if the settings or the kubeconfig have changed."""
-        if inputs != self._inputs:
-            self._inputs = inputs
-            for lane in self._lanes.values():
-                lane.hosts, lane.problem = (), ""
-                if lane.task and not lane.task.cancelling():
-                    lane.task.cancel()
+    def _announce(self, current: Agenda, infra: InfraCluster, tenant: TenantCluster) -> None:
+        events, notes = dict(current.events()), []
+        if finished := {host: way for host, way in current.survey.done.items() if (host, way) in self._announced}:
+            dpus = serving_dpus(infra, tenant)
+            for node in (node for node in tenant.nodes if name_of(node) in finished):
+                way = finished[name_of(node)]
+                result = describe_result(node, dpus.get(name_of(node)) if way is Direction.HAND_OVER else None)
+                notes.append(Condition(agenda.TYPE, Truth.FALSE, agenda.MOVING[way], result))
+        notes += [event for key, event in events.items() if key not in self._announced]
+        for note in notes:
+            logger.info("%s", note.message)
+        self._announced, self._notes = set(events), self._notes + notes
 
-    @staticmethod
-    def _is_due(lane: _Lane, hosts: tuple[str, ...]) -> bool:
-        """Return whether to start a session for these hosts now, and record that."""
-        if lane.task:
-            return False
-        if hosts != lane.hosts:
-            lane.hosts, lane.sessions, lane.failures, lane.problem = hosts, 0, 0, ""
-            return bool(hosts)
-        return bool(hosts) and time.monotonic() >= lane.retry_at
+    def _run_with(self, access: Access | None, infra: InfraCluster) -> None:
+        """Keep a task for this kubeconfig, or none. The end of another one causes the offer that starts the next."""
+        fingerprint = access.fingerprint if access else ""
+        if self._task is None and access:
+            self._task = asyncio.create_task(self._run(access, infra), name=f"hosts of {infra.owner}")
+            self._task.add_done_callback(self._ended)
+            self._fingerprint = fingerprint
+        elif self._task and fingerprint != self._fingerprint and not self._task.cancelling():
+            self._task.cancel()
 
-    async def _work(
-        self, lane: _Lane, mover: OperatorMover, access: Access, *, namespace: str, keys: Sequence[TenantKey]
-    ) -> None:
-        def over_budget(violation: str) -> None:
-            lane.problem = f"{violation}. Raise TENANT_MEMORY_BUDGET_MIB, or use `dpu-operator hosts` instead."
-            if lane.task:
-                lane.task.cancel()
-
-        tenant = self._controller.tenant_client(access, over_budget, manager=MANAGER)
-        infra = self._infra if mover.direction is Direction.HAND_OVER else None
-        try:
-            async with aclosing(Observer(tenant, infra, namespace=namespace, keys=keys)) as clusters:
-                await session.run(clusters, lane.hosts, mover, partial(self._record, lane, mover))
-        except UserError as error:
-            lane.problem = error.message
-        except Exception as error:
-            logger.exception("The %s of hosts failed. Retrying. Please report this bug.", mover.direction.verb)
-            lane.problem = f"The operator hit a bug ({type(error).__name__}). Its log has the traceback."
-
-    def _ended(self, lane: _Lane, _task: asyncio.Task[None]) -> None:
-        lane.task, lane.messages, lane.statuses = None, {}, {}
-        lane.retry_at = time.monotonic() + min(FIRST_RETRY * 2 ** min(lane.sessions, 10), LONGEST_RETRY)
-        lane.sessions, lane.failures = lane.sessions + 1, lane.failures + 1 if lane.problem else 0
+    def _ended(self, _task: asyncio.Task[None]) -> None:
+        self._task, self._findings = None, None
         self._on_change()
 
-    def _record(self, lane: _Lane, mover: OperatorMover, transitions: Sequence[Transition]) -> None:
-        """Take over the state of a session after one of its steps."""
-        begun = (each for each in transitions if each.is_under_way or each.status is not Status.IN_PROGRESS)
-        changed = [each for each in begun if each.status is not lane.statuses.get(each.name, Status.NOT_STARTED)]
-        for each in changed:
-            lane.statuses[each.name] = each.status
-            self._note(each, mover)
-        refused = (f"{each.name}: {each.failure.summary}" for each in transitions if each.failure and not _stops(each))
-        # The last session's problem stays until this one gets further, or the condition would flap with each retry.
-        got_further = any(
-            each.is_under_way or (each.lines and each.status is not Status.FAILED) for each in transitions
-        )
-        problem = next(refused, "" if got_further else lane.problem)
-        messages = {each.name: " ".join(each.lines) for each in transitions if each.lines and not each.failure}
-        is_due = messages != lane.messages and time.monotonic() >= lane.messages_at + MESSAGE_INTERVAL
-        if changed or is_due or problem != lane.problem:
-            lane.problem, lane.messages, lane.messages_at = problem, messages, time.monotonic()
+    async def _run(self, access: Access, infra: InfraCluster) -> None:
+        def over_budget(violation: str) -> None:
+            remedy = "Raise TENANT_MEMORY_BUDGET_MIB, or use `dpu-operator hosts` instead."
+            self._publish(PassResult(unread=f"{violation}. {remedy}"))
+            with contextlib.suppress(RuntimeError):  # it is ending already
+                limit.reschedule(0)
+
+        while True:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(None) as limit:
+                    tenant = self._controller.tenant_client(access, over_budget, manager=MANAGER)
+                    clusters = Observer(tenant, self._view, namespace=infra.spec["tenantNamespace"], by_operator=True)
+                    clusters.watch_everything(self._changed.set)
+                    slots = self._controller.drain_slots[access.host]
+                    async with contextlib.aclosing(Maintainer(clusters, infra.owner, slots)) as hosts:
+                        await self._loop(hosts)
+            await asyncio.sleep(maintainer.LONGEST_RECHECK)
+
+    async def _loop(self, hosts: Maintainer) -> None:
+        last, repeats, errors = PassResult(), 0, 0
+        while True:
+            self._changed.clear()
+            found, failed = await _attempt(hosts.run_pass, last)
+            errors = errors + 1 if failed or found.unwritten else 0
+            last, repeats = found, repeats + 1 if found == last else 0
+            is_published = errors in range(1, _TOLERATED) or self._publish(found)
+            if hosts.is_busy and not failed:
+                await asyncio.sleep(rollout.interval(repeats, rollout.LONGEST_INTERVAL))
+                continue
+            retry = rollout.interval(errors, maintainer.LONGEST_RECHECK) if errors else hosts.recheck_in
+            await asyncio.sleep(max(rollout.FIRST_INTERVAL, self._pause))
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(
+                    self._changed.wait(), retry or REST_INTERVAL if is_published else MESSAGE_INTERVAL
+                )
+
+    def _publish(self, found: PassResult) -> bool:
+        """Report new findings, and return False if that has to wait."""
+        before = self._findings
+        if found != before:
+            only_messages = before is not None and dataclasses.replace(before, messages=found.messages) == found
+            if only_messages and time.monotonic() < self._reported_at + MESSAGE_INTERVAL:
+                return False
+            self._findings, self._reported_at = found, time.monotonic()
             self._on_change()
-
-    def _note(self, transition: Transition, mover: OperatorMover) -> None:
-        name, direction = transition.name, mover.direction
-        if failure := transition.failure:
-            logger.warning("%s: %s", name, failure.summary)
-            if _stops(transition) and self._stops is not None:
-                self._stops.setdefault(direction, Stop(name, direction, mover.settings.attempt, failure.summary))
-            return
-        done = transition.status is Status.DONE
-        message = " ".join(transition.lines) if done else f"The {direction.verb} of {name} is in progress."
-        logger.info("%s", message)
-        self._notes.append(Condition(agenda.TYPE, Truth.FALSE, agenda.MOVING[direction], message))
+        return True
 
 
-def _stops(transition: Transition) -> bool:
-    """Return whether a failure needs an administrator's decision. A refusal before any change is merely retried."""
-    failure = transition.failure
-    if failure is None or failure.by_check:
-        return False
-    return transition.is_under_way or bool(transition.host.evicted) or failure.code == TIMED_OUT
-
-
-def _is_read(tenant: TenantCluster, key: TenantKey) -> bool:
-    return tenant.seen(key).visibility not in (Visibility.UNSEEN, Visibility.FORBIDDEN)
+async def _attempt(run_pass: Callable[[], Awaitable[PassResult]], last: PassResult) -> tuple[PassResult, bool]:
+    """Return the findings of a pass, or the last ones with the error, and whether it has failed."""
+    try:
+        return await run_pass(), False
+    except ClusterUnreachableError as error:
+        return dataclasses.replace(last, unread=error.message), True
+    except UserError as error:
+        return PassResult(unread=f"{error.message} {drift.apply_manifests()}"), True
+    except Exception as error:
+        logger.exception("A pass over the hosts failed. Retrying. Please report this bug.")
+        message = f"The operator hit a bug ({type(error).__name__}). Its log has the traceback."
+        return dataclasses.replace(last, unwritten=message), True
 
 
 def _why_unknown(infra: InfraCluster, tenant: TenantCluster) -> str:

@@ -114,6 +114,9 @@ MACHINE_OS_CONFIG = Kind(
 MACHINE_OS_BUILD = Kind(
     "machineconfiguration.openshift.io", "v1", "machineosbuilds", "MachineOSBuild", namespaced=False
 )
+KUBELET_CONFIG = Kind("machineconfiguration.openshift.io", "v1", "kubeletconfigs", "KubeletConfig", namespaced=False)
+MACHINE = Kind("machine.openshift.io", "v1beta1", "machines", "Machine")
+MACHINE_HEALTH_CHECK = Kind("machine.openshift.io", "v1beta1", "machinehealthchecks", "MachineHealthCheck")
 MACHINE_CONFIGURATION = Kind(
     "operator.openshift.io", "v1", "machineconfigurations", "MachineConfiguration", namespaced=False
 )
@@ -201,6 +204,7 @@ _KNOWN_KINDS = {
         NETWORK_STATE,
         NETWORK_CONFIG_POLICY,
         NODE_MAINTENANCE,
+        KUBELET_CONFIG,
     )
 }
 

@@ -7,6 +7,14 @@ from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_
 from dpu_operator.model.kinds import Obj
 
 _INTEGER = re.compile(r"[+-]?[0-9]{1,18}")
+_NAME = r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
+_DNS_LABEL = "[a-z0-9]([a-z0-9-]*[a-z0-9])?"
+_LABEL = re.compile(rf"((?=[^/]{{1,253}}/){_DNS_LABEL}(\.{_DNS_LABEL})*/)?{_NAME}=({_NAME})?")
+
+
+def is_label(text: str) -> bool:
+    """Return whether `key=value` is a valid label (`IsQualifiedName` in k8s.io/apimachinery, pkg/util/validation)."""
+    return _LABEL.fullmatch(text) is not None
 
 
 def matches(selector: Obj | None, labels: Mapping[str, str]) -> bool:

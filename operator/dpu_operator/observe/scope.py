@@ -1,7 +1,5 @@
 """Which objects are observed, and which fields of each are kept, whether they come from a watch or a file."""
 
-import re
-
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import dig, list_at, map_at, parse_time, text_at
 from dpu_operator.model.kinds import (
@@ -24,7 +22,17 @@ from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION
 from dpu_operator.plan.maintenance.reboots import BY_DPU, HOST_OVNKUBE, SANDBOX, is_device
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE, EXCLUDED
-from dpu_operator.plan.nodes.host_label import EVICTED, FAILED_CHECKS, MOVED_BY, PROGRESS
+from dpu_operator.plan.nodes.host_label import (
+    ATTEMPT,
+    CPU_LABELS,
+    EVICTED,
+    FAILED_CHECKS,
+    FAILURE,
+    MOVED_BY,
+    PROGRESS,
+    SINCE,
+    WARNINGS,
+)
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION, GATEWAY_ANNOTATION
 from dpu_operator.plan.pods import symptoms
 from dpu_operator.plan.reports import REPORT_MAX_AGE
@@ -212,12 +220,10 @@ TENANT_NODE_ANNOTATIONS = frozenset(
         symptoms.CHASSIS_ID, symptoms.DPU_HOST_ADDR, symptoms.MGMT_PORT, symptoms.SUBNETS,
         ENCAP_ANNOTATION, GATEWAY_ANNOTATION,
         HELD_FOR, CORDONED_BEFORE, EXCLUDED, DRAINED_SINCE, PROGRESS, EMPTIED_FOR, FAILED_CHECKS, CURRENT_CONFIG,
-        MOVED_BY, EVICTED,
+        MOVED_BY, EVICTED, SINCE, ATTEMPT, FAILURE, WARNINGS,
     }
 )  # fmt: skip
 """The annotations of a tenant's Node that the plan reads."""
-_CPU_LABELS = re.compile(r"feature\.node\.kubernetes\.io/(cpu|kernel)-|[a-z-]+\.node\.kubevirt\.io/")
-"""Node Feature Discovery and KubeVirt put hundreds of these on each Node. Any other label may be the hosts' label."""
 _SUBNETS_KEPT = 128
 """Characters of a Node's subnets. The annotation grows with each layer 3 network, and only its presence matters."""
 
@@ -228,7 +234,7 @@ def tenant_node(node: Obj) -> Obj:
     annotations = {k: v for k, v in map_at(meta, "annotations").items() if k in TENANT_NODE_ANNOTATIONS}
     if subnets := text_at(annotations, symptoms.SUBNETS):
         annotations[symptoms.SUBNETS] = subnets[:_SUBNETS_KEPT]
-    labels = {k: v for k, v in map_at(meta, "labels").items() if not _CPU_LABELS.match(k)}
+    labels = {k: v for k, v in map_at(meta, "labels").items() if not CPU_LABELS.match(k)}
     kept = ("name", "uid", "creationTimestamp", "resourceVersion")
     return {
         "apiVersion": "v1",

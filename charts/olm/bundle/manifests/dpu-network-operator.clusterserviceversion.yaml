@@ -260,8 +260,8 @@ spec:
         x-descriptors:
         - urn:alm:descriptor:com.tectonic.ui:number
         - urn:alm:descriptor:com.tectonic.ui:advanced
-        description: timeoutSeconds is how long one host may take before the rollout stops, from 1 to 604800. The default
-          is 3600.
+        description: timeoutSeconds is how long one host may take before it has failed, from 1 to 604800. Waiting for other
+          nodes does not count. The default is 3600.
       - path: hosts.paused
         displayName: Start no further host
         x-descriptors:
@@ -274,15 +274,16 @@ spec:
         x-descriptors:
         - urn:alm:descriptor:com.tectonic.ui:number
         - urn:alm:descriptor:com.tectonic.ui:advanced
-        description: 'attempt resumes a rollout that a failure has stopped: increase it. From 1 to 1000000; the default is
-          1.'
+        description: attempt makes the operator try the failed hosts again whenever it changes. From 1 to 1000000; the default
+          is 1.
       statusDescriptors:
       - path: conditions
         displayName: Conditions
         x-descriptors:
         - urn:alm:descriptor:io.kubernetes.conditions
         description: conditions are recomputed on every reconcile. MachineConfigApplied, OvnKubeReady and TenantClusterApiServerUnreachable
-          (False is good) come first; Available, Progressing and Degraded are the summary.
+          (False is good) come first; Available, Progressing and Degraded are the summary. Stalled and Reconciling repeat
+          it for Flux and other users of kstatus.
       - path: dpus.total
         displayName: DPUs
         description: total is how many nodes the pool has.

@@ -265,7 +265,7 @@ spec:
                   names:
                     type: array
                     maxItems: 1000
-                    x-kubernetes-list-type: set
+                    x-kubernetes-list-type: atomic
                     description: names selects at most 1000 of the tenant's Nodes, in addition to those of selector.
                     items:
                       type: string
@@ -332,7 +332,7 @@ spec:
                   takeBack:
                     type: array
                     maxItems: 1000
-                    x-kubernetes-list-type: set
+                    x-kubernetes-list-type: atomic
                     description: takeBack names at most 1000 hosts that get their own network back, which drains and reboots
                       each. It overrides names and selector.
                     items:
@@ -369,7 +369,7 @@ spec:
                   allowStranded:
                     type: array
                     maxItems: 1000
-                    x-kubernetes-list-type: set
+                    x-kubernetes-list-type: atomic
                     description: allowStranded lists at most 1000 workloads that may be left Pending or without a network,
                       each as namespace/kind/name. The item all accepts that for every workload.
                     items:
@@ -386,8 +386,8 @@ spec:
                     minimum: 1
                     maximum: 604800
                     default: 3600
-                    description: timeoutSeconds is how long one host may take before the rollout stops, from 1 to 604800.
-                      The default is 3600.
+                    description: timeoutSeconds is how long one host may take before it has failed, from 1 to 604800. Waiting
+                      for other nodes does not count. The default is 3600.
                   paused:
                     type: boolean
                     default: false
@@ -399,11 +399,13 @@ spec:
                     minimum: 1
                     maximum: 1000000
                     default: 1
-                    description: 'attempt resumes a rollout that a failure has stopped: increase it. From 1 to 1000000; the
-                      default is 1.'
+                    description: attempt makes the operator try the failed hosts again whenever it changes. From 1 to 1000000;
+                      the default is 1.
           status:
             type: object
             description: status is the most recently observed state. The operator writes it.
+            default:
+              observedGeneration: 0
             properties:
               observedGeneration:
                 type: integer
@@ -418,7 +420,8 @@ spec:
                 type: array
                 maxItems: 32
                 description: conditions are recomputed on every reconcile. MachineConfigApplied, OvnKubeReady and TenantClusterApiServerUnreachable
-                  (False is good) come first; Available, Progressing and Degraded are the summary.
+                  (False is good) come first; Available, Progressing and Degraded are the summary. Stalled and Reconciling
+                  repeat it for Flux and other users of kstatus.
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - type
@@ -527,12 +530,12 @@ spec:
                         message:
                           type: string
                           maxLength: 4096
-                          description: message is what is being done or waited for. It is empty until the host's turn.
+                          description: message is what is being done, what is waited for, or what has failed.
                   failures:
                     type: array
-                    maxItems: 2
+                    maxItems: 50
                     x-kubernetes-list-type: atomic
-                    description: failures has the first failure of each action. No further host starts that action.
+                    description: failures lists at most 50 failed hosts. After a failed hand-over, no further one starts.
                     items:
                       type: object
                       description: A host that has failed.
@@ -558,6 +561,40 @@ spec:
                           type: string
                           maxLength: 4096
                           description: message is the cause.
+                  checks:
+                    type: array
+                    maxItems: 50
+                    x-kubernetes-list-type: atomic
+                    description: checks lists at most 50 failed checks and warnings, failures first. It covers the hosts that
+                      have yet to start, the warnings of those that have moved, and drift in what served hosts need.
+                    items:
+                      type: object
+                      description: A finding that is the same for some hosts.
+                      required:
+                      - result
+                      - message
+                      properties:
+                        result:
+                          type: string
+                          maxLength: 63
+                          description: result is failed or warning.
+                        message:
+                          type: string
+                          maxLength: 4096
+                          description: message is the finding and its remedy, as they read for the first host.
+                        count:
+                          type: integer
+                          format: int32
+                          minimum: 0
+                          description: count is how many hosts have it. It is 0 for a finding about the whole tenant.
+                        names:
+                          type: array
+                          maxItems: 50
+                          x-kubernetes-list-type: atomic
+                          description: names are the first 50 of these hosts.
+                          items:
+                            type: string
+                            maxLength: 253
               findings:
                 type: object
                 description: findings are the facts about DPUs and hosts that only the running operator can determine. The

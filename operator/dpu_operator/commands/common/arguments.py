@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import TypeAlias, TypeVar
 
 from dpu_operator.commands.common.options import Options
+from dpu_operator.model.selectors import is_label
 from dpu_shared import completion
 from dpu_shared.help_text import HelpFormatter
 
@@ -17,8 +18,6 @@ _Options = TypeVar("_Options", bound=Options)
 _INFRA_KUBECONFIG = (
     "the infra cluster's kubeconfig; default: $KUBECONFIG, then ~/.kube/config, then the pod's ServiceAccount"
 )
-_NAME = r"[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?"
-_LABEL = rf"([a-z0-9.-]{{1,253}}/)?{_NAME}=({_NAME})?"
 _DURATION = re.compile(r"(?:([0-9]{1,5})d)?(?:([0-9]{1,6})h)?(?:([0-9]{1,8})m)?(?:([0-9]{1,9})(?:(?:\.[0-9]+)?s)?)?")
 
 
@@ -130,7 +129,7 @@ def non_empty(text: str) -> str:
 
 
 def label(text: str) -> tuple[str, str]:
-    if not re.fullmatch(_LABEL, text, re.ASCII):
+    if not is_label(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not a valid label; use KEY=VALUE, such as team=network")
     key, _, value = text.partition("=")
     return key, value

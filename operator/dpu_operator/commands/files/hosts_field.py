@@ -17,10 +17,6 @@ def _list(item: _Rule, most: int = _ITEMS) -> _Rule:
     return lambda value: isinstance(value, list) and len(value) <= most and all(map(item, value))
 
 
-def _set(item: _Rule) -> _Rule:
-    return lambda value: _list(item)(value) and len(set(value)) == len(value)
-
-
 def _number(most: int) -> tuple[_Rule, str]:
     return lambda value: type(value) is int and 1 <= value <= most, f"a whole number from 1 to {most}"
 
@@ -49,7 +45,7 @@ def _selector(value: Any) -> bool:
     return _object(value, matchLabels=_labels, matchExpressions=_list(_requirement, _LABELS)) and any(value.values())
 
 
-_NODES = _set(_text("[a-z0-9][-a-z0-9.]*", 253)), f"a list of at most {_ITEMS} different names of Nodes"
+_NODES = _list(_text("[a-z0-9][-a-z0-9.]*", 253)), f"a list of at most {_ITEMS} names of Nodes"
 RULES: Mapping[str, tuple[_Rule, str]] = {
     "names": _NODES,
     "selector": (_selector, 'a label selector that is not empty, such as {matchLabels: {rack: "r7"}}'),
@@ -58,8 +54,8 @@ RULES: Mapping[str, tuple[_Rule, str]] = {
     "verification": (_text("Enabled|Disabled", 63), "Enabled or Disabled"),
     "verificationLabels": (_labels, f'a mapping of at most {_LABELS} labels, such as {{team: "network"}}'),
     "allowStranded": (
-        _set(_text("all|[^/A-Z]+/[^/A-Z]+/[^/A-Z]+", 381)),
-        "a list of different workloads in lower case, such as [shop/statefulset/db] or [all]",
+        _list(_text("all|[^/A-Z]+/[^/A-Z]+/[^/A-Z]+", 381)),
+        "a list of workloads in lower case, such as [shop/statefulset/db] or [all]",
     ),
     "timeoutSeconds": _number(604_800),
     "paused": (lambda value: isinstance(value, bool), "true or false"),

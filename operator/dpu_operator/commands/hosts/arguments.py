@@ -94,8 +94,9 @@ examples:
 _MANIFESTS_EPILOG = """\
 It reads no cluster, so the output can be kept in Git. It has two parts:
 
-  settings     what `hosts prepare` applies for all hosts: their pool and MachineConfig, SR-IOV settings and a network.
-               The pool's maxUnavailable, which also applies to upgrades, is that of spec.hosts
+  settings     what `hosts prepare` applies for all hosts: their pool, their MachineConfig and a network. The
+               pool's maxUnavailable, which also applies to upgrades, is that of spec.hosts. Comments have the commands
+               that add the hosts' fields to two of the tenant's own objects
   permissions  roles that let the operator's account prepare, admit, drain, reboot and verify hosts, and admission
                policies that keep it from doing more. Applying them is the consent of the tenant's administrator
 
@@ -104,7 +105,8 @@ examples:
   dpu-operator hosts manifests -f config.yaml --only permissions      if `hosts prepare` maintains the settings
 """
 _PREVIEW_EPILOG = """\
-It ignores spec.hosts.paused and earlier failures. `hosts hand-over --dry-run` runs the checks for a host.
+It changes nothing, and ignores spec.hosts.paused. It runs the checks for all hosts, and prints each failure and warning
+on standard error, or under `checks` in JSON. A failed check does not change the exit code.
 
 examples:
   dpu-operator hosts preview -f changed.yaml --tenant-context tenant-1      before you merge a change
@@ -126,7 +128,9 @@ def add(commands: Commands) -> None:
     _add_remove(_add_verb(verbs, "remove", "delete what prepare created, once no host depends on it", _REMOVE_EPILOG))
     _add_workload(_add_verb(verbs, "workload", "let the pods of a workload run on hosts", _WORKLOAD_EPILOG))
     _add_manifests(_add_verb(verbs, "manifests", "print what the tenant needs for spec.hosts", _MANIFESTS_EPILOG))
-    _add_preview(_add_verb(verbs, "preview", "show which hosts the operator would move", _PREVIEW_EPILOG))
+    _add_preview(
+        _add_verb(verbs, "preview", "show which hosts the operator would move, and check them", _PREVIEW_EPILOG)
+    )
 
 
 def _add_verb(verbs: Commands, name: str, summary: str, epilog: str) -> ArgumentParser:

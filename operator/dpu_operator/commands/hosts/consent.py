@@ -12,6 +12,7 @@ from dpu_operator.hosts import permissions
 from dpu_operator.hosts.plan.names import MANAGER, POOL
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
 from dpu_operator.hosts.plan.settings import HostsSettings
+from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
 from dpu_operator.hosts.verify import plan as verification
 from dpu_operator.model import kinds
 from dpu_operator.model.kinds import Kind, Obj
@@ -24,7 +25,11 @@ from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 
 _RBAC, _ADMISSION = "rbac.authorization.k8s.io", "admissionregistration.k8s.io/v1"
-_USER = f"system:serviceaccount:{ACCOUNTS_NAMESPACE}:{OPERATOR_ACCOUNT}"
+USER = f"system:serviceaccount:{ACCOUNTS_NAMESPACE}:{OPERATOR_ACCOUNT}"
+BINDING_LABEL = "dpu.openshift.io/consent"
+_SYNC_WAVE = "argocd.argoproj.io/sync-wave"
+MATCH_DEFAULTS = {"matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {}}
+"""A policy's `matchConstraints` are atomic, so a second manager that omits these defaults conflicts with the first."""
 _NON_ROOT = {
     "apiGroups": ["security.openshift.io"],
     "resources": ["securitycontextconstraints"],
@@ -58,16 +63,21 @@ def _roles(*, verify: bool) -> Iterator[Obj]:
         yield {
             "apiVersion": version,
             "kind": f"{kind}Binding",
-            "metadata": _meta(MANAGER, namespace),
+            "metadata": _last(_meta(MANAGER, namespace)),
             "roleRef": {"apiGroup": _RBAC, "kind": kind, "name": MANAGER},
             "subjects": [{"kind": "ServiceAccount", "name": OPERATOR_ACCOUNT, "namespace": ACCOUNTS_NAMESPACE}],
         }
 
 
+def _last(metadata: Obj) -> Obj:
+    """Mark a binding, so that tools can apply it after the policies and delete it before them."""
+    return metadata | {"labels": metadata["labels"] | {BINDING_LABEL: ""}, "annotations": {_SYNC_WAVE: "1"}}
+
+
 def _nodes(host_label: str) -> Iterator[Obj]:
     labels = [HOST_LABEL, POOL_LABEL, host_label, BGP_LABEL, REMEDIATION]
     removable = [DESIRED_IMAGE, MGMT_PORT, CHASSIS_ID, GATEWAY_ANNOTATION]
-    own = f"k.startsWith('dpu.openshift.io/') || k in {_cel([DESIRED_CONFIG, DPU_HOST_ADDR])}"
+    own = f"k.startsWith('dpu.openshift.io/') || k in {_cel([DESIRED_CONFIG, DPU_HOST_ADDR, NO_SCALE_DOWN])}"
     desired = f"metadata.?annotations[?'{DESIRED_CONFIG}'].orValue('')"
     taints = "spec.?taints.orValue([])"
     ours = f"t.key == '{HOST_LABEL}' && t.effect == 'NoSchedule'"
@@ -180,8 +190,8 @@ def _policy(name: str, covered: Sequence[Kind], operations: Sequence[str], rules
     ]
     spec = {
         "failurePolicy": "Fail",
-        "matchConstraints": {"resourceRules": resources},
-        "matchConditions": [{"name": "is-the-operator", "expression": f"request.userInfo.username == '{_USER}'"}],
+        "matchConstraints": {**MATCH_DEFAULTS, "resourceRules": resources},
+        "matchConditions": [{"name": "is-the-operator", "expression": f"request.userInfo.username == '{USER}'"}],
         "validations": [{"expression": rule, "message": f"The DPU operator {text}."} for text, rule in rules.items()],
     }
     metadata = _meta(f"{MANAGER}-{name}")

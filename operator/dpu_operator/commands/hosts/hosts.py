@@ -10,16 +10,19 @@ from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.options import PrepareOptions
 from dpu_operator.hosts import observe as observed
+from dpu_operator.hosts import preparation
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.changes import NeededChange, changes, rebooting, unserved
 from dpu_operator.hosts.plan.compose import HostsPlan, plan
 from dpu_operator.hosts.plan.names import MANAGER
+from dpu_operator.hosts.plan.ownership import is_ours
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import map_at, name_of
-from dpu_operator.model.kinds import Obj, kind_of
+from dpu_operator.model.kinds import NODE, Obj, kind_of
+from dpu_operator.model.objects import ref_of
 from dpu_operator.model.planned import Problem
 from dpu_operator.observe import snapshot
 from dpu_shared import console
@@ -30,6 +33,8 @@ _NEVER_PRUNE = {
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
 """Keeps Argo CD (its docs/user-guide/sync-options.md) and Flux from deleting an object that has left the output."""
+_KEEP_OTHER_FIELDS = {"kustomize.toolkit.fluxcd.io/ssa": "Merge"}
+"""Otherwise Flux takes over what kubectl has set, such as a Node's labels, and removes it."""
 
 
 def main(options: PrepareOptions) -> int:
@@ -50,7 +55,7 @@ def main(options: PrepareOptions) -> int:
             return 3
         if options.print_as:
             console.show(*_comments(infra, tenant, found, reboots))
-            console.show_document("".join(as_yaml(protected(obj)) for obj in found.objects))
+            _print_objects(found, side, changed)
         elif changed and options.dry_run:
             _show(tenant, changed, reboots)
         elif changed:
@@ -84,6 +89,19 @@ def protected(obj: Obj) -> Obj:
     """Return an object as it is printed. An obstacle can make any of them drop out of a later output."""
     annotations = map_at(obj, "metadata", "annotations") | _NEVER_PRUNE
     return {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
+
+
+def _print_objects(found: HostsPlan, side: HostSide, changed: Sequence[NeededChange]) -> None:
+    """Print the objects, except those of other owners: applying a part of one would remove its other fields."""
+    foreign = {ref for ref, obj in side.live.items() if ref.kind != NODE and not is_ours(obj)}
+    if commands := [change.command for change in changed if change.ref in foreign]:
+        lines = ("These objects are the tenant's own, and are left out. Change them first:", *commands)
+        console.show(*(f"# {line}" for line in lines))
+        console.warn(*lines)
+    for obj in (protected(obj) for obj in found.objects if ref_of(obj) not in foreign):
+        if kind_of(obj) == NODE:
+            obj["metadata"]["annotations"] |= _KEEP_OTHER_FIELDS
+        console.show_document(as_yaml(obj))
 
 
 def _comments(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: str) -> Iterable[str]:
@@ -126,7 +144,7 @@ async def _write(tenant: Access, found: Sequence[NeededChange]) -> None:
         async with Cluster(tenant, manager=MANAGER) as cluster:
             for change in found:
                 try:
-                    await cluster.apply(change.ref, change.object)
+                    await preparation.write(cluster, change)
                 except ApiError as error:
                     if error.status == 401:
                         raise

@@ -9,48 +9,62 @@ from dpu_operator.commands.hosts import consent
 from dpu_operator.commands.hosts.hosts import protected
 from dpu_operator.commands.hosts.options import ManifestsOptions
 from dpu_operator.hosts.plan import tenant_objects, virtual_functions
+from dpu_operator.hosts.plan.changes import NeededChange
+from dpu_operator.hosts.plan.names import OFFLOAD_REF, SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.model.fields import full_name
+from dpu_operator.model.fields import full_name, labels_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.tenant.topology import minor_of
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
-_SECURITY_LABELS = ("pod-security.kubernetes.io/", "security.openshift.io/", "openshift.io/run-level")
-"""Prefixes of the labels that decide which pods a namespace admits."""
+_APPLY = "kubectl apply --server-side -f FILE"
 
 
 def main(options: ManifestsOptions) -> int:
     config = load_config(Path(options.filename))
     settings = HostsSettings.from_spec({"hosts": {}} | config["spec"])
-    if key := next((each for each in settings.verification_labels if each.startswith(_SECURITY_LABELS)), ""):
-        raise UserError(
-            f"The label {key} could let the operator run privileged pods in the tenant.",
-            "Remove it from spec.hosts.verificationLabels.",
-        )
+    if settings.problem:
+        raise UserError(settings.problem, "")
     objects: list[Obj] = []
+    comments = [f"What spec.hosts of {full_name(config)} needs in the tenant."]
     if options.only != "permissions":
-        objects += map(protected, _settings(options, settings))
+        objects += _settings(options, settings)
+        comments += _fields_to_add(options)
     if options.only != "settings":
         objects += consent.objects(settings, options.host_label[0])
-    console.show(
-        f"# What spec.hosts of {full_name(config)} needs in the tenant.",
-        "# Apply it with kubectl's option --server-side. After a conflict, use `dpu-operator hosts prepare` instead.",
-    )
-    console.show_document("".join(map(as_yaml, objects)))
+        comments += [
+            "Apply the bindings last, so that the account never has its permissions without their limits:",
+            f"  {_APPLY} -l '!{consent.BINDING_LABEL}' && {_APPLY}",
+        ]
+    console.show(*(f"# {line}" for line in comments))
+    # Only the bindings may be pruned, which withdraws the consent.
+    kept = (each if consent.BINDING_LABEL in labels_of(each) else protected(each) for each in objects)
+    console.show_document("".join(map(as_yaml, kept)))
     return 0
 
 
+def _fields_to_add(options: ManifestsOptions) -> Iterator[str]:
+    """Yield commands for the tenant's own objects. Applying a part of one would remove its other fields."""
+    config = tenant_objects.sriov_config({"spec": {}}, keep_firmware_plugin=options.keep_firmware_plugin)
+    offload = tenant_objects.offload(None)
+    yield "Two objects are the tenant's own, and are left out. Add these fields to them, in Git if they are there:"
+    yield f"  {NeededChange(SRIOV_CONFIG_REF, config, patch={'spec': config['spec']}).command}"
+    yield f"  {NeededChange(OFFLOAD_REF, offload).command}"
+    yield f"If that ConfigMap exists, add the key {tenant_objects.RESOURCE_KEY} only if it is missing."
+
+
 def _settings(options: ManifestsOptions, settings: HostsSettings) -> Iterator[Obj]:
-    """Yield the objects of `hosts prepare` that all hosts share. They are root on the hosts, or affect other nodes."""
+    """Yield the objects of `hosts prepare` that all hosts share, and that are ours. They are root on the hosts."""
     minor = minor_of(options.release) if options.release else None
     if options.release and minor is None:
         raise UserError(f"{options.release[:60]!r} is not a release.", "Write it as 4.21 or 4.21.3.")
     pool = tenant_objects.pool()
     yield pool | {"spec": pool["spec"] | {"maxUnavailable": settings.max_unavailable}}
     yield tenant_objects.no_open_vswitch()
-    yield tenant_objects.sriov_config({"spec": {}}, keep_firmware_plugin=options.keep_firmware_plugin)
-    yield tenant_objects.offload(None)
     yield tenant_objects.attachment()
     if minor and virtual_functions.has_policies(minor):
-        yield from virtual_functions.policies(options.host_label)
+        for each in virtual_functions.policies(options.host_label):
+            if constraints := each["spec"].get("matchConstraints"):
+                each["spec"]["matchConstraints"] = consent.MATCH_DEFAULTS | constraints
+            yield each

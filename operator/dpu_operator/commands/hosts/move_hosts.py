@@ -14,8 +14,9 @@ from dpu_operator.commands.hosts.options import MoveOptions
 from dpu_operator.commands.hosts.output import HostsOutput
 from dpu_operator.hosts import observer
 from dpu_operator.hosts.observer import Observer
-from dpu_operator.hosts.rollout import Rollout
-from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, HostFailure, Status, Transition, check_all
+from dpu_operator.hosts.plan.settings import HostsSettings
+from dpu_operator.hosts.rollout import Rollout, Status
+from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, HostFailure, Transition, check_all
 from dpu_operator.model.prose import listed, natural
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -31,16 +32,15 @@ def main(options: MoveOptions) -> int:
     tenant = tenant_access(options)
     config = resource.find(options, tenant)
     connect, output = partial(observer.connect, config, tenant, infra), HostsOutput(options)
-    verify = True if output.several and options.verify is None else options.verify
-    transitions = asyncio.run(_check(connect, options, verify=verify))
-    max_unavailable = options.max_unavailable or 1
-    rollout = Rollout(
-        transitions,
-        max_unavailable=max_unavailable,
-        timeout=options.timeout,
-        accepted=options.allow_stranded,
-        verify_labels=dict(options.verify_label),
+    settings = HostsSettings(
+        max_unavailable=options.max_unavailable or 1,
+        verify=True if output.several and options.verify is None else options.verify,
+        verification_labels=dict(options.verify_label),
+        allow_stranded=frozenset(options.allow_stranded),
+        timeout=options.timeout or 0,
     )
+    rollout = asyncio.run(_check(connect, options, settings))
+    transitions = rollout.transitions
     if options.dry_run:
         output.dry_run(transitions)
         return REJECTED if rollout.first_failure else 0
@@ -48,26 +48,26 @@ def main(options: MoveOptions) -> int:
     planned = rollout.in_flight() if rollout.first_failure else rollout.with_status(Status.NOT_STARTED)
     if rollout.first_failure and not planned:
         output.rejected(transitions)
-        output.result(transitions)
+        output.result(rollout)
         return REJECTED
     if changing := [each for each in planned if each.changes_host]:
-        output.intention(tenant.host, changing, max_unavailable)
+        output.intention(tenant.host, changing, settings.max_unavailable)
         require_confirmation("Begin?", yes=options.yes)
     failure = _run(connect, rollout, output)
     if failure:
         _report_failure(partial(observer.connect, config, tenant, None), rollout, output, failure)
     elif output.several:
         output.show(f"{progress.totals(rollout)}.")
-    output.result(transitions)
+    output.result(rollout)
     return failure.code if failure else 0
 
 
-async def _check(connect: _Connect, options: MoveOptions, *, verify: bool | None) -> list[Transition]:
-    """Return the checked transitions of the selected hosts, in the order in which they start."""
+async def _check(connect: _Connect, options: MoveOptions, settings: HostsSettings) -> Rollout:
+    """Return the rollout of the selected hosts, after their first checks."""
     async with connect() as clusters:
-        names = list(dict.fromkeys(options.hosts))
-        names = names or await _select(clusters, options.selector)
-        return await check_all(clusters, names, verify=verify, accepted=options.allow_stranded)
+        names = list(dict.fromkeys(options.hosts)) or await _select(clusters, options.selector)
+        seen = await clusters.observe(names)
+        return Rollout(await check_all(clusters, seen, names, settings), seen, settings)
 
 
 async def _select(clusters: Observer, selector: str | None) -> list[str]:

@@ -5,11 +5,13 @@ import shlex
 from collections.abc import Sequence
 
 from dpu_operator.commands.hosts.options import MoveOptions
+from dpu_operator.hosts.plan.checks.result import grouped
 from dpu_operator.hosts.plan.standing import describe
+from dpu_operator.hosts.rollout import Rollout
 from dpu_operator.hosts.transition import Transition
 from dpu_operator.model.checks import CheckResult
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.prose import counted, listed
+from dpu_operator.model.prose import listed
 from dpu_operator.model.shell import quoted
 from dpu_shared import console
 
@@ -81,10 +83,12 @@ class HostsOutput:
         if unfinished:
             console.warn(f"To go back:  {self._command(opposite, [quoted(each.name) for each in unfinished])}")
 
-    def result(self, transitions: Sequence[Transition]) -> None:
+    def result(self, rollout: Rollout) -> None:
         """Print the result of each host, if JSON was requested."""
         if self.json:
-            hosts = [{"host": e.name, "result": e.status, "message": " ".join(e.lines)} for e in transitions]
+            hosts = [
+                {"host": e.name, "result": rollout.status(e), "message": " ".join(e.lines)} for e in rollout.transitions
+            ]
             console.show_json({"direction": self._direction, "hosts": hosts})
 
     def _selection(self) -> list[str]:
@@ -119,14 +123,5 @@ class HostsOutput:
 
 def _grouped(transitions: Sequence[Transition], result: CheckResult) -> list[str]:
     """Return the messages of the checks with this result. Those that differ only in the host's name appear once."""
-    groups: dict[tuple[str, ...], list[tuple[str, str]]] = {}
-    for each in transitions:
-        for message in dict.fromkeys(each.messages(result)):
-            groups.setdefault(tuple(message.split(each.name)), []).append((each.name, message))
-    if len(transitions) == 1:
-        return [message for group in groups.values() for _, message in group]
-    lines = []
-    for (name, message), *others in groups.values():
-        more = f" and {counted(len(others), 'other host')}" if others else ""
-        lines.append(f"{name}{more}: {message}")
-    return lines
+    groups = grouped(((each.name, line) for each in transitions for line in each.checks), result)
+    return [group.message if len(transitions) == 1 else str(group) for group in groups]

@@ -6,8 +6,8 @@ import sys
 import textwrap
 from collections.abc import Callable, Iterator, Sequence
 
-from dpu_operator.hosts.rollout import Rollout
-from dpu_operator.hosts.transition import Status, Transition
+from dpu_operator.hosts.rollout import Rollout, Status
+from dpu_operator.hosts.transition import Transition
 from dpu_shared import console
 from dpu_shared.safe_text import printable
 
@@ -78,8 +78,7 @@ class LiveTable(PlainLines):
         self._drawn = []
 
     def _print(self, transition: Transition, new: Sequence[str]) -> None:
-        # The last step is kept too, because its message may name something for the administrator to do.
-        if transition.status in _FINISHED or (len(transition.phases) == 1 and transition.changes_host):
+        if self._rollout.status(transition) in _FINISHED:
             super()._print(transition, new)
 
     def _show_above(self, *lines: str) -> None:
@@ -89,7 +88,7 @@ class LiveTable(PlainLines):
     def _table(self, columns: int, height: int) -> Iterator[str]:
         """Yield lines that fit the terminal. A line that wrapped or scrolled away could not be erased."""
         everything = self._rollout.transitions
-        shown = [each for each in everything if each.status not in _FINISHED and each.lines]
+        shown = [each for each in everything if self._rollout.status(each) not in _FINISHED and each.lines]
         room = max(height - 3, 1)
         width = max(len(printable(each.name)) for each in everything)
         lines = [f"{'HOST':<{width}}  STATUS"]

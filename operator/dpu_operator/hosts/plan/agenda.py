@@ -1,106 +1,145 @@
-"""Decides which hosts of a survey the operator moves now, and reports that in the status."""
+"""Reports `spec.hosts`: the condition, the status and the Events for a survey and the operator's findings."""
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
-from typing import Self
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 
-from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.survey import Direction, Move, Survey
-from dpu_operator.model.fields import list_at, map_at, text_at
+from dpu_operator.hosts.plan.checks.result import POOL_CHECK, CheckGroup, grouped
+from dpu_operator.hosts.plan.schedule import Direction, Move
+from dpu_operator.hosts.plan.survey import Survey
+from dpu_operator.model.checks import CheckLine, CheckResult
+from dpu_operator.model.fields import condition, map_at, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, HostsReport, Truth
-from dpu_operator.model.prose import counted
+from dpu_operator.model.prose import counted, listed
 from dpu_operator.model.reasons import Reason
+from dpu_operator.plan.field_owners import REMEDY
 from dpu_shared.safe_text import bounded
 
 TYPE = "HostsRolledOut"
 MOVING = {Direction.TAKE_BACK: Reason.TAKING_BACK, Direction.HAND_OVER: Reason.HANDING_OVER}
+MESSAGE_LIMIT = 1024
+"""Characters about one host. The status is written again at each step."""
 _LISTED = 50
-"""The CRD's limit for `status.hosts.pending`."""
-_PENDING_MESSAGE, _FAILURE_MESSAGE = 512, 3072
-"""Characters. The pending hosts are written again at each step."""
+"""The CRD's limit for each list in `status.hosts`."""
 
 
 @dataclass(frozen=True, slots=True)
-class Stop:
-    """The failure of a host that had begun to move, or timed out. The status keeps it across restarts."""
+class PassResult:
+    """What the operator's last pass has seen, beyond the Nodes. The first pass after a restart finds it again."""
 
-    host: str
-    direction: Direction
-    attempt: int
-    message: str
-
-    @classmethod
-    def from_status(cls, config: Obj) -> list[Self]:
-        return [
-            cls(each["name"], Direction(each["action"]), each["attempt"], text_at(each, "message"))
-            for each in list_at(config, "status", "hosts", "failures")
-            if each["action"] in tuple(Direction)
-        ]
-
-    def as_status(self) -> Obj:
-        message = bounded(self.message, _FAILURE_MESSAGE)
-        return {"name": self.host, "action": str(self.direction), "attempt": self.attempt, "message": message}
-
-
-@dataclass(frozen=True, slots=True)
-class Agenda:
-    """What has yet to move, and what the operator's earlier attempts have shown."""
-
-    settings: HostsSettings
-    survey: Survey
-    stops: Mapping[Direction, Stop] = field(default_factory=dict)
-    problems: Mapping[Direction, str] = field(default_factory=dict)
-    """Why the last attempt has started no further host, although no host was harmed."""
+    checks: Mapping[str, Sequence[CheckLine]] = field(default_factory=dict)
+    """The checks that have not passed, by host. Those of the whole tenant have an empty name."""
     messages: Mapping[str, str] = field(default_factory=dict)
     """What is being done or waited for, by host."""
+    errors: Mapping[str, str] = field(default_factory=dict)
+    """The failures of hosts under way. The tenant may have rejected the write that records them."""
+    unread: str = ""
+    """Why the tenant can't be read."""
+    unwritten: str = ""
+    """Why hosts can't be admitted or prepared."""
 
-    def hosts(self, direction: Direction) -> tuple[str, ...]:
-        """Return the hosts to move. After a pause or a failure, that is only those under way."""
-        moves = [move for move in self.survey.moves if move.direction is direction and not move.held]
-        if self.settings.paused or direction in self.stops:
-            retests = direction is Direction.HAND_OVER
-            moves = [move for move in moves if move.under_way and not (retests and move.failed_verification)]
-        return tuple(move.host for move in moves)
+    def apply(self, move: Move) -> Move:
+        """Return a move with its message, and held back if a check that concerns only this host has not passed."""
+        if move.held:
+            return move
+        message = self.messages.get(move.host, "")
+        if move.under_way:
+            return replace(move, message=message, failure=move.failure or self.errors.get(move.host, ""))
+        for line in sorted(self.checks.get(move.host, ()), key=lambda line: line.result is not CheckResult.FAILED):
+            if line.result is CheckResult.FAILED:
+                return move.hold(Reason.HOST_CHECK_FAILED, line.message)
+            if line.result is CheckResult.PENDING and line.name != POOL_CHECK:
+                return move.hold(MOVING[move.direction], line.message)
+        return replace(move, message=message)
+
+
+@dataclass(frozen=True)
+class Agenda:
+    """The state of all hosts of one resource."""
+
+    survey: Survey
+    findings: PassResult = field(default_factory=PassResult)
+
+    @cached_property
+    def moves(self) -> list[Move]:
+        return list(map(self.findings.apply, self.survey.moves))
+
+    @cached_property
+    def checks(self) -> list[CheckGroup]:
+        """Every failure and then every warning, with the hosts that have it."""
+        hosts = ("", *(move.host for move in self.moves), *self.survey.served)
+        lines = [(host, line) for host in hosts for line in self.findings.checks.get(host, ())]
+        for host, recorded in self.survey.warnings.items():
+            lines += [(host, CheckLine("", CheckResult.WARNING, message)) for message in recorded]
+        for problem in filter(None, (self.findings.unread, self.findings.unwritten)):
+            # The tenant's administrator may withdraw the consent when all hosts have moved.
+            is_needed = self.moves or problem is self.findings.unwritten
+            lines.insert(0, ("", CheckLine("", CheckResult.FAILED if is_needed else CheckResult.WARNING, problem)))
+        return [*grouped(lines, CheckResult.FAILED), *grouped(lines, CheckResult.WARNING)]
 
     def report(self) -> HostsReport:
-        moves, done = self.survey.moves, self.survey.done
-        pending = [
-            {"name": move.host, "action": str(move.direction), "message": bounded(self._says(move), _PENDING_MESSAGE)}
-            for move in moves[:_LISTED]
-        ]
-        failures = [stop.as_status() for stop in self.stops.values()]
-        under_way = sum(move.under_way for move in moves)
-        return HostsReport(
-            self._condition(),
-            {"total": done + len(moves), "done": done, "pending": pending, "failures": failures},
-            {"done": done, "in_progress": under_way, "waiting": len(moves) - under_way},
-        )
+        moves, done = self.moves, len(self.survey.done)
+        attempt, under_way = {"attempt": self.survey.settings.attempt}, sum(move.under_way for move in moves)
+        status = {
+            "pending": [_item(move, move.failure or move.message) for move in moves[:_LISTED]],
+            "failures": [_item(move, move.failure) | attempt for move in moves if move.failure][:_LISTED],
+            "checks": [
+                {"result": str(each.result), "message": bounded(each.message, MESSAGE_LIMIT)}
+                | {"count": len(each.hosts), "names": each.hosts[:_LISTED]}
+                for each in self.checks[:_LISTED]
+            ],
+        }
+        counts = {"done": done, "in_progress": under_way, "waiting": len(moves) - under_way}
+        return HostsReport(self._condition(), {"total": done + len(moves), "done": done} | status, counts)
 
-    def _says(self, move: Move) -> str:
-        return move.message or self.messages.get(move.host, "")
+    def events(self) -> Iterator[tuple[Hashable, Condition]]:
+        """Yield an Event for each fact that holds now, with a key that is the same for as long as it does."""
+        for move in self.moves:
+            if move.under_way:
+                message = f"The {move.direction.verb} of {move.host} is in progress."
+                yield (move.host, move.direction), _false(MOVING[move.direction], message)
+            if move.failure:
+                yield (move.host, self.survey.settings.attempt), _false(Reason.HOST_MOVE_FAILED, _describe(move))
+        for each in self.checks[:_LISTED]:
+            reason = Reason.HOST_CHECK_FAILED if each.result is CheckResult.FAILED else Reason.HOST_WARNING
+            yield each.pattern, _false(reason, str(each))
 
     def _condition(self) -> Condition:
-        moves, done = self.survey.moves, self.survey.done
-        totals = f"{done} of {counted(done + len(moves), 'host')} done."
-        if stop := next(iter(self.stops.values()), None):
-            resume = f"No further host starts until you set spec.hosts.attempt to {stop.attempt + 1}."
-            cause = f"The {stop.direction.verb} of {stop.host} has failed. {bounded(stop.message, _FAILURE_MESSAGE)}"
-            return _false(Reason.HOST_MOVE_FAILED, f"{cause} {resume}")
-        if problem := next(iter(self.problems.values()), ""):
-            return _false(Reason.HOST_CHECK_FAILED, f"{totals} {problem}")
-        for direction, reason in MOVING.items():
-            if hosts := self.hosts(direction):
-                first = next((f"{host}: {self.messages[host]}" for host in hosts if self.messages.get(host)), "")
-                return _false(reason, f"{totals} {first}".rstrip())
-        if not all(move.held for move in moves):
-            return _false(Reason.HOSTS_PAUSED, f"{totals} spec.hosts.paused holds back status.hosts.pending.")
-        if moves and moves[0].held:
-            others = " status.hosts.pending lists the others." if len(moves) > 1 else ""
-            return _false(moves[0].held, f"{totals} {moves[0].message}{others}")
+        done = len(self.survey.done)
+        totals = f"{done} of {counted(done + len(self.moves), 'host')} done."
+        remark = " status.hosts.checks has failures or warnings." if self.checks else ""
+        for reason, message in self._obstacles():
+            return _false(reason, f"{totals} {message}".rstrip() + remark)
         if not done:
             return _false(Reason.NO_HOST_SELECTED, "spec.hosts selects no node of the tenant.")
-        return Condition(TYPE, Truth.TRUE, Reason.HOSTS_MOVED, totals)
+        return Condition(TYPE, Truth.TRUE, Reason.HOSTS_MOVED, totals + remark)
+
+    def _obstacles(self) -> Iterator[tuple[Reason, str]]:
+        """Yield why hosts are not as they should be, the most important cause first."""
+        settings, findings = self.survey.settings, self.findings
+        if settings.problem:
+            yield Reason.HOSTS_INVALID, settings.problem
+        if fields := listed(self.survey.left_over, 10):
+            yield (
+                Reason.FIELD_LEFT_OVER,
+                f"No host starts: add-tenant has set {fields}, which Git's file lacks. {REMEDY}",
+            )
+        resume = f"Fix the cause. To try again, set spec.hosts.attempt to {settings.attempt + 1}."
+        yield from ((Reason.HOST_MOVE_FAILED, f"{_describe(move)} {resume}") for move in self.moves if move.failure)
+        due = [move for move in self.moves if move.under_way or not settings.paused]
+        moving = [move for move in due if move.held in (None, MOVING[move.direction])]
+        if problem := findings.unwritten or (findings.unread if moving else ""):
+            yield Reason.HOST_CHECK_FAILED, problem
+        for move in sorted(moving, key=lambda move: (move.direction is Direction.HAND_OVER, not move.message)):
+            yield MOVING[move.direction], f"{move.host}: {move.message}" if move.message else ""
+        yield from ((e.held, f"{e.host}: {e.message}") for e in due if e.held is Reason.HOST_CHECK_FAILED)
+        drift = (line for host in self.survey.served for line in findings.checks.get(host, ()))
+        yield from ((Reason.HOSTS_DRIFTED, line.message) for line in drift if line.result is CheckResult.FAILED)
+        if any(move.waits for move in self.survey.moves):
+            yield Reason.HOSTS_PAUSED, "spec.hosts.paused holds back status.hosts.pending."
+        others = " status.hosts.pending lists the others." if len(self.moves) > 1 else ""
+        yield from ((move.held, move.message + others) for move in self.moves if move.held)
 
 
 def is_used(config: Obj) -> bool:
@@ -108,11 +147,30 @@ def is_used(config: Obj) -> bool:
     return "hosts" in config["spec"] or bool(map_at(config, "status", "hosts"))
 
 
-def unknown(config: Obj, stops: Iterable[Stop], why: str) -> HostsReport:
+def unknown(config: Obj, why: str) -> HostsReport:
     """Return the report for a tenant whose Nodes are not known. The last counts and the failures stay."""
-    before = {"total": 0, "done": 0, "pending": []} | map_at(config, "status", "hosts")
-    condition = Condition(TYPE, Truth.UNKNOWN, Reason.HOSTS_UNKNOWN, f"No host moves, because {why}.")
-    return HostsReport(condition, before | {"failures": [stop.as_status() for stop in stops]}, {})
+    return _as_before(config, Condition(TYPE, Truth.UNKNOWN, Reason.HOSTS_UNKNOWN, f"No host moves, because {why}."))
+
+
+def last_problem(config: Obj) -> HostsReport | None:
+    """Return the report in the status if it depends on findings, which a restarted operator does not have yet."""
+    last = condition(config, TYPE) or {}
+    is_current = last.get("observedGeneration") == config["metadata"].get("generation")
+    depends = text_at(last, "reason") in (Reason.HOST_CHECK_FAILED, Reason.HOSTS_DRIFTED)
+    return _as_before(config, Condition.from_status(last)) if is_current and depends else None
+
+
+def _as_before(config: Obj, reported: Condition) -> HostsReport:
+    empty = {"total": 0, "done": 0, "pending": [], "failures": []}
+    return HostsReport(reported, empty | map_at(config, "status", "hosts"), {})
+
+
+def _item(move: Move, message: str) -> Obj:
+    return {"name": move.host, "action": str(move.direction), "message": bounded(message, MESSAGE_LIMIT)}
+
+
+def _describe(move: Move) -> str:
+    return f"The {move.direction.verb} of {move.host} has failed. {bounded(move.failure, MESSAGE_LIMIT)}"
 
 
 def _false(reason: Reason, message: str) -> Condition:

@@ -46,7 +46,7 @@ def find_port(node: Obj, dpu: Obj, state: Obj | None) -> Port | Problem:
     if state is None:
         return host_problem(
             f"The tenant's SR-IOV network operator has not reported the network cards of {host}.",
-            "Check that its pod sriov-network-config-daemon runs there, and run this again.",
+            "Check that its pod sriov-network-config-daemon runs there.",
             host,
         )
     cards = [each for each in list_at(state, "status", "interfaces") if is_bluefield(each)]
@@ -62,7 +62,7 @@ def find_port(node: Obj, dpu: Obj, state: Obj | None) -> Port | Problem:
     if len({_card(each) for each in own}) > 1:
         return host_problem(
             f"{host} has more than one BlueField, and none has a MAC address that its DPU reports.",
-            "Wait until the DPU's agent has reported, and run this again.",
+            "Wait until the DPU's agent has reported.",
             host,
         )
     if (report := report_on(dpu)) and report.uplink_port is not None:

@@ -1,14 +1,16 @@
 """Describes what applying the objects would change in the tenant, for the confirmation prompt."""
 
 import json
+import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from dpu_operator.hosts.model import HostSide, host_problem
 from dpu_operator.hosts.plan.names import POOL
+from dpu_operator.hosts.plan.ownership import is_ours
 from dpu_operator.model.fields import map_at, name_of
-from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, Obj, kind_of
+from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG, MACHINE_CONFIG_POOL, Obj, kind_of
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.delivery.pool_state import role_label
@@ -26,6 +28,29 @@ class NeededChange:
     object: Obj
     fields: tuple[str, ...] = ()
     """A description of each field that would change. Empty if the object is new."""
+    paths: tuple[str, ...] = ()
+    """Those fields."""
+    patch: Obj | None = None
+    """A merge patch of only those fields, if the object exists and has another owner."""
+
+    @property
+    def only_labels(self) -> bool:
+        return bool(self.paths) and all(path.startswith("metadata.labels") for path in self.paths)
+
+    @property
+    def command(self) -> str:
+        """A command that makes this change in an object of another owner, and leaves its other fields alone."""
+        ref = self.ref
+        namespace = ("-n", ref.namespace) if ref.namespace else ()
+        # A backtick in the tenant's own values would end the command in a message.
+        content = json.dumps(self.patch or self.object, separators=(",", ":")).replace("`", r"\u0060")
+        if self.patch is not None:
+            resource = ".".join(filter(None, (ref.kind.plural, ref.kind.group)))
+            return shlex.join(["kubectl", "patch", resource, ref.name, *namespace, "--type=merge", "-p", content])
+        if ref.kind == CONFIG_MAP:
+            data = (f"--from-literal={key}={value}" for key, value in self.object["data"].items())
+            return shlex.join(["kubectl", "create", "configmap", ref.name, *namespace, *data])
+        return f"echo {shlex.quote(content)} | kubectl create -f -"
 
     def __str__(self) -> str:
         return f"changes {self.ref}: {'; '.join(self.fields)}" if self.fields else f"creates {self.ref}"
@@ -37,10 +62,20 @@ def changes(objects: Iterable[Obj], live: Mapping[Ref, Obj]) -> tuple[NeededChan
     for obj in objects:
         ref = ref_of(obj)
         there = live.get(ref)
-        fields = () if there is None else tuple(_describe_field(*each) for each in differences(obj, there))
-        if there is None or fields:
-            found.append(NeededChange(ref, obj, fields))
+        if there is None:
+            found.append(NeededChange(ref, obj))
+        elif differing := list(differences(obj, there)):
+            fields, paths = tuple(_describe_field(*each) for each in differing), tuple(each[0] for each in differing)
+            found.append(NeededChange(ref, obj, fields, paths, None if is_ours(there) else _differing(obj, there)))
     return tuple(found)
+
+
+def _differing(desired: Obj, live: Obj) -> Obj:
+    changed = {key: value for key, value in desired.items() if any(differences(value, live.get(key), key))}
+    return {
+        key: _differing(value, live[key]) if isinstance(value, dict) and isinstance(live.get(key), dict) else value
+        for key, value in changed.items()
+    }
 
 
 def _describe_field(path: str, have: Any, want: Any) -> str:
@@ -60,7 +95,7 @@ def rebooting(found: Iterable[NeededChange], nodes: Iterable[Obj]) -> tuple[str,
 def _changes_configuration(change: NeededChange) -> bool:
     if change.ref.kind not in (MACHINE_CONFIG, MACHINE_CONFIG_POOL):
         return False
-    return not change.fields or any(each.startswith("spec.") for each in change.fields)
+    return not change.fields or any(each.startswith("spec.") for each in change.paths)
 
 
 def unserved(objects: Iterable[Obj], side: HostSide) -> tuple[Problem, ...]:
@@ -69,7 +104,7 @@ def unserved(objects: Iterable[Obj], side: HostSide) -> tuple[Problem, ...]:
     return tuple(
         host_problem(
             f"The tenant does not know the type {kind.kind}.",
-            f"Install {_PROVIDERS.get(kind.group, 'the component that provides it')}, and run this again.",
+            f"Install {_PROVIDERS.get(kind.group, 'the component that provides it')}.",
         )
         for kind in missing
     )

@@ -131,8 +131,8 @@ def _forwarding_note(side: HostSide, hosts: tuple[Host, ...], ports: dict[str, P
         else f"The address of {listed(elsewhere)} is not on the DPU's port"
     )
     return (
-        f"{cause}, so a host's NodePorts work only if it forwards packets. --ip-forwarding enables that for every "
-        "node, and restarts ovnkube on each."
+        f"{cause}, so a host's NodePorts work only if it forwards packets. `dpu-operator hosts prepare "
+        "--ip-forwarding` enables that for every node, and restarts ovnkube on each."
     )
 
 

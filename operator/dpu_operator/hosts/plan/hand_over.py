@@ -5,7 +5,7 @@ and ordinary nodes of older releases do not follow a change.
 """
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from dpu_operator.hosts.model import host_problem
@@ -28,27 +28,26 @@ from dpu_operator.plan.tenant.topology import detect
 from dpu_shared.host_config import HostConfig
 
 
-def is_complete(host: HostState) -> bool:
-    """Return whether the host needs no further change. Earlier releases left no annotation on the Node."""
-    marked = host.in_pool and host.switch_is_off and host.uses_dpu and host.tainted
-    return marked and host.progress in ("", HostProgress.HANDED_OVER)
+def phases(host: HostState, dpu: ServingDpu, *, verify: bool, unprepared: Iterable[Wait] = ()) -> list[Phase]:
+    """Return all phases of the hand-over. For a host that is handed over, they only wait until it is served.
 
-
-def phases(host: HostState, dpu: ServingDpu, *, verify: bool) -> list[Phase]:
-    """Return all phases of the hand-over. For a host that is handed over, they only wait until it is served."""
+    The host keeps its own network for as long as `unprepared` yields something.
+    """
     serving = phase(f"Wait until ovnkube is ready on {host.name} and on {dpu.name}", wait_until_served(host, dpu))
     verification = [Phase("Verify it with real traffic", Verify() if host.is_unverified else None)] if verify else []
-    if is_complete(host):
-        return [serving, *verification]
+    if host.is_handed_over:
+        return [phase(f"Taint {host.name} again", steps.restore_taint(host)), serving, *verification]
     # A host that uses its DPU already is not drained here, and may have workloads.
-    configure = pending_change(dpu) and not (host.uses_dpu and host.has_left_own_network)
+    configure = pending_change(dpu) and not (
+        host.uses_dpu and host.has_left_own_network and workloads.workload_pods(host)
+    )
     return [
         phase(f"Cordon and taint {host.name}", _begin(host)),
         phase(
             "Evict its pods, and those of DaemonSets last", () if host.has_left_own_network else workloads.drain(host)
         ),
         *([phase(f"Let the agent on {dpu.name} apply its pending change", _configure(host, dpu))] if configure else []),
-        phase(f"Reboot it without Open vSwitch, in MachineConfigPool {POOL}", _reboot(host, dpu)),
+        phase(f"Reboot it without Open vSwitch, in MachineConfigPool {POOL}", _reboot(host, dpu, unprepared)),
         phase(f"Label it {'='.join(host.network_label)}, which leaves its network to {dpu.name}", _label(host, dpu)),
         serving,
         *verification,
@@ -134,7 +133,7 @@ def _configure(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
     if drain_signal(dpu.node) != text_at(dpu.node, "status", "nodeInfo", "bootID"):
         yield Wait(
             f"the operator to permit the change on {dpu.name}",
-            "If this lasts, check that the operator runs and is not older than this command, or reboot the DPU.",
+            "If this lasts, check that the operator runs and is up to date, or reboot the DPU.",
         )
     yield Wait(
         f"the agent on {dpu.name} to apply the change",
@@ -142,7 +141,7 @@ def _configure(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
     )
 
 
-def _reboot(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
+def _reboot(host: HostState, dpu: ServingDpu, unprepared: Iterable[Wait]) -> Iterator[Step]:
     if host.in_pool and host.switch_is_off:
         if pool_state.is_updating(host.node):
             yield machine_config.wait_for_daemon(host)
@@ -152,6 +151,7 @@ def _reboot(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
         yield from _wait_for_dpu(dpu)
         yield from (Wait("you to correct a pool", change) for change in machine_config.unwanted_changes(host, POOL))
         yield from pool_limit.wait_to_join(host, POOL)
+        yield from unprepared
     yield from machine_config.reboot_into(host, POOL, "without Open vSwitch")
 
 

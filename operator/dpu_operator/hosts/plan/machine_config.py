@@ -113,7 +113,7 @@ def wait_for_pool(host: HostState, name: str) -> Iterator[Wait]:
 
 def reboot_into(host: HostState, pool: str, purpose: str) -> Iterator[Step]:
     """Move the host into a pool and wait for its reboot. The caller decides when the host has arrived."""
-    _, desired, state = pool_state.machine_state(host.node)
+    current, desired, state = pool_state.machine_state(host.node)
     target = pool_state.target(host.pool(pool))
     if state == "Working" or (desired == target and host.in_pool == (pool == POOL)):
         yield wait_for_daemon(host)
@@ -122,7 +122,8 @@ def reboot_into(host: HostState, pool: str, purpose: str) -> Iterator[Step]:
     image = layering.find(host.side, host.pool(pool)).image
     annotations = {pool_state.DESIRED_CONFIG: target, pool_state.DESIRED_IMAGE: image or None}
     patch = node_patch(host, labels={POOL_LABEL: "" if pool == POOL else None}, annotations=annotations)
-    yield Action(f"Move {host.name} into MachineConfigPool {pool}, which reboots it {purpose}.", patch)
+    effect = "whose configuration it runs already" if current == target else f"which reboots it {purpose}"
+    yield Action(f"Move {host.name} into MachineConfigPool {pool}, {effect}.", patch)
 
 
 def wait_for_daemon(host: HostState) -> Wait:

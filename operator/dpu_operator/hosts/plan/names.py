@@ -17,6 +17,8 @@ MANAGER = "dpu-operator-hosts"
 """The field manager for hosts. The command and the operator share it, so that either can continue the other's work."""
 POOL = "dpu-host"
 """The hosts' MachineConfigPool, and the role of its nodes and MachineConfigs."""
+POOL_LABELS = tuple(f"pools.operator.machineconfiguration.openshift.io/{name}" for name in ("worker", POOL))
+"""The labels of that pool. By the first, the usual KubeletConfig for workers selects it too."""
 PREFIX = "openshift.io/"
 """The prefix that the SR-IOV network operator adds to resource names."""
 MANAGEMENT, PODS = "mgmtvf", "podvf"
@@ -39,6 +41,8 @@ HOSTS_REF = Ref(CONFIG_MAP, ATTACHMENT_REF.namespace, "dpu-hosts")
 ADMISSION = ("dpu-virtual-functions", "dpu-virtual-functions-daemonsets")
 """The policies that give pods their virtual function, and their bindings."""
 NETWORK_REF = Ref(OPERATOR_NETWORK, None, "cluster")
+SHARED = (SRIOV_CONFIG_REF, OFFLOAD_REF, NETWORK_REF, DEFAULT_NETWORK_REF)
+"""The tenant's own objects, in which hosts need some fields."""
 SINGLE = (
     POOL_REF,
     MACHINE_CONFIG_REF,

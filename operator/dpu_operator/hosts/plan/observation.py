@@ -1,7 +1,8 @@
 """One observation of both clusters, which all hosts of a command share."""
 
+import datetime as dt
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from dpu_operator.hosts.model import HostSide
@@ -30,6 +31,13 @@ class Observation:
     """The rendered MachineConfigs of these hosts and of the hosts' pool, by name."""
     infra: InfraCluster | None
     """None in a take-back."""
+    now: dt.datetime
+    by_operator: bool = False
+    """Whether it is for `spec.hosts`."""
+
+    @cached_property
+    def for_take_back(self) -> "Observation":
+        return replace(self, infra=None)
 
     def host(self, name: str) -> HostState:
         """Return the state of one of `nodes`. It has pods and configurations only if it was read in detail."""
@@ -41,6 +49,7 @@ class Observation:
             other_nodes=tuple(each for each in self.nodes.values() if each is not node),
             current_config=self.rendered.get(pool_state.machine_state(node)[0]),
             hosts_config=self.rendered.get(pool_state.target(self.side.live.get(POOL_REF, {}))),
+            by_operator=self.by_operator,
         )
 
     @cached_property

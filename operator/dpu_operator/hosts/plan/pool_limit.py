@@ -7,15 +7,16 @@ node. So no host starts or joins during a pool's update, and the room is counted
 from collections.abc import Iterator, Sequence
 
 from dpu_operator.hosts.plan import layering, machine_config
+from dpu_operator.hosts.plan.names import POOL
 from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Wait
-from dpu_operator.model.fields import dig, labels_of, name_of, text_at
+from dpu_operator.model.fields import dig, labels_of, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.hosts import failed_verification
 from dpu_operator.plan.maintenance.cases import takes_slot
-from dpu_operator.plan.nodes.host_label import PROGRESS, HostProgress, is_in_transition
+from dpu_operator.plan.nodes.host_label import FAILURE, PROGRESS, HostProgress, is_in_transition
 from dpu_operator.plan.pods import rollout
 
 
@@ -46,6 +47,11 @@ def _is_ours(node: Obj) -> bool:
     return is_in_transition(node) or not pool_state.is_updating(node)
 
 
+def _has_failed_hand_over(node: Obj) -> bool:
+    annotations = map_at(node, "metadata", "annotations")
+    return FAILURE in annotations and annotations.get(PROGRESS) == HostProgress.HANDING_OVER
+
+
 def is_broken(node: Obj) -> bool:
     """Return whether a node is down for another reason than an update.
 
@@ -66,7 +72,9 @@ def wait_for_update(host: HostState, name: str) -> Iterator[Wait]:
     if queued or (updating and room <= 0) or host.node in updating:
         names = listed(sorted(map(name_of, updating + queued)), 10)
         advice = "If one does not come back, repair it or raise maxUnavailable."
-        yield Wait(f"MachineConfigPool {name} to finish its update", f"Not updated yet: {names}. {advice}")
+        yield Wait(
+            f"MachineConfigPool {name} to finish its update", f"Not updated yet: {names}. {advice}", for_slot=True
+        )
 
 
 def wait_for_room(host: HostState, name: str, counted: Sequence[Obj]) -> Iterator[Wait]:
@@ -74,15 +82,19 @@ def wait_for_room(host: HostState, name: str, counted: Sequence[Obj]) -> Iterato
     limit, _ = rollout.max_unavailable(host.pool(name), len(machine_config.members(host, name)) + 1)
     causes = [f"{name_of(node)} is {why}" for node in counted if (why := unavailability(node))]
     if len(causes) >= limit:
-        yield Wait(f"room in MachineConfigPool {name}", f"Its maxUnavailable is {limit}, and {listed(causes, 10)}.")
+        detail = f"Its maxUnavailable is {limit}, and {listed(causes, 10)}."
+        yield Wait(f"room in MachineConfigPool {name}", detail, for_slot=True)
 
 
 def competitors(host: HostState, name: str) -> list[Obj]:
     """Return the pool's nodes that can keep the host waiting.
 
     An administrator who has cordoned the host may have cordoned others too, and those would block it indefinitely.
+    A failed hand-over must not keep another host from its own network, which may be the only way to repair it.
     """
     nodes = machine_config.members(host, name)
+    if name != POOL:
+        nodes = [node for node in nodes if not _has_failed_hand_over(node)]
     return list(filter(is_transient, nodes)) if host.cordoned_by_administrator else nodes
 
 

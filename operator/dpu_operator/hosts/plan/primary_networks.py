@@ -53,7 +53,7 @@ def obstacles(side: HostSide, functions: int) -> Iterator[Problem]:
             f"ovnkube on {listed(others, 10)} would also request {functions} management functions, because of the "
             f"label {_SMART_NIC}.",
             f"Give each of those nodes {functions} management functions in its SR-IOV policy. Then set {COUNT_KEY} to "
-            f"{functions} in {OFFLOAD_REF}, and run this again.",
+            f"{functions} in {OFFLOAD_REF}.",
         )
 
 

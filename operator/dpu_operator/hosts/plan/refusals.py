@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from dpu_operator.hosts.model import HostSide, host_problem
 from dpu_operator.hosts.plan.mapped import Host
-from dpu_operator.hosts.plan.names import ATTACHMENT_REF, POOL
+from dpu_operator.hosts.plan.names import ATTACHMENT_REF, POOL, SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.ownership import is_ours
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
@@ -31,8 +31,7 @@ def tenant_obstacles(side: HostSide) -> Iterator[Problem]:
         yield host_problem(detection.problem.what, detection.problem.hint)
     elif detection.topology is not Topology.INTERCONNECT:
         yield host_problem(
-            f"The network operator of release {detection.version} does not support the objects that this command "
-            "creates.",
+            f"The network operator of release {detection.version} does not support the objects that hosts need.",
             "Upgrade the tenant to 4.20 or newer.",
         )
     if any(text_at(hook, "name") == INJECTOR for each in side.webhooks for hook in list_at(each, "webhooks")):
@@ -40,6 +39,13 @@ def tenant_obstacles(side: HostSide) -> Iterator[Problem]:
             f"The tenant runs the resource injector of NVIDIA's DPF (webhook {INJECTOR}), so pods would get two "
             "virtual functions.",
             "Either manage its hosts only with DPF, or remove DPF first.",
+        )
+    if text_at(side.live.get(SRIOV_CONFIG_REF), "spec", "configurationMode") == "systemd":
+        # `Reconcile` and `apply` in the SR-IOV network operator's pkg/daemon/daemon.go.
+        yield host_problem(
+            f"{SRIOV_CONFIG_REF} has configurationMode systemd. In that mode, each policy reboots its hosts, and "
+            "virtual functions that a DPU's reboot has removed stay missing until its host reboots too.",
+            "Set configurationMode to daemon.",
         )
     attachment = side.live.get(ATTACHMENT_REF)
     if attachment and not is_ours(attachment) and '"ovn-kubernetes"' not in text_at(attachment, "spec", "config"):

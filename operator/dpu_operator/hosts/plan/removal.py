@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 
 from dpu_operator.hosts.model import host_problem
-from dpu_operator.hosts.plan import take_back
 from dpu_operator.hosts.plan.names import (
     ADMISSION,
     ATTACHMENT_REF,
@@ -25,7 +24,7 @@ from dpu_operator.model.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, N
 from dpu_operator.model.objects import HOST_LABEL, RESOURCE_ANNOTATION, Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
-from dpu_operator.plan.nodes.host_label import EVICTED, MOVED_BY, PROGRESS
+from dpu_operator.plan.nodes.host_label import ATTEMPT, EVICTED, FAILURE, MOVED_BY, PROGRESS, SINCE, WARNINGS
 
 KEPT = (
     f"The settings in {SRIOV_CONFIG_REF}, {OFFLOAD_REF} and {NETWORK_REF} stay, because other nodes may depend on them."
@@ -47,7 +46,7 @@ class Leftover:
 
 def obstacle(seen: Observation) -> Problem | None:
     """Return an obstacle if a host would lose its network, or could no longer be taken back."""
-    if dependent := [name for name in seen.marked_hosts if not take_back.is_complete(seen.host(name))]:
+    if dependent := [name for name in seen.marked_hosts if not seen.host(name).has_own_network]:
         return host_problem(
             f"Nothing was removed, because these hosts do not have their own network: {listed(dependent, 10)}.",
             "Run `dpu-operator hosts take-back --all` first.",
@@ -67,7 +66,7 @@ def removals(seen: Observation) -> list[Leftover]:
         MACHINE_CONFIG_REF,
     )
     ours = [ref for ref in refs if ref in live and is_ours(live[ref])]
-    annotations = dict.fromkeys((PROGRESS, UNVERIFIED, EVICTED, MOVED_BY))
+    annotations = dict.fromkeys((PROGRESS, UNVERIFIED, EVICTED, MOVED_BY, SINCE, ATTEMPT, FAILURE, WARNINGS))
     unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": annotations}}
     found = [Leftover(ref, uid=text_at(live[ref], "metadata", "uid")) for ref in ours]
     if text_at(live.get(DEFAULT_NETWORK_REF), "metadata", "annotations", RESOURCE_ANNOTATION) == PREFIX + PODS:

@@ -3,11 +3,13 @@
 import enum
 from dataclasses import dataclass
 
-from dpu_operator.hosts.plan import hand_over, steps, take_back
+from dpu_operator.hosts.plan import steps, take_back
 from dpu_operator.hosts.plan.checks import preflight
 from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
-from dpu_operator.model.fields import is_ready
+from dpu_operator.model.fields import dig, is_ready, name_of
+from dpu_operator.model.kinds import Obj
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.hosts import failed_verification
 from dpu_operator.plan.nodes.host_label import HostProgress
@@ -40,11 +42,11 @@ def evaluate(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Standi
     """Return where a host stands. This does not need the host's pods, which would cost a request for each host."""
     dpu_name = dpu.name if dpu else ""
     missing = next((each.message for each in preflight.preparation(host, dpu, plan)), "")
-    if take_back.is_complete(host):
+    if host.has_own_network:
         return Standing(host.name, dpu_name, HostStage.OWN_NETWORK if missing else HostStage.PREPARED, missing)
     if failure := failed_verification(host.node):
         return Standing(host.name, dpu_name, HostStage.VERIFICATION_FAILED, f"{failure.message} {failure.remedy}")
-    if not hand_over.is_complete(host):
+    if not host.is_handed_over:
         return Standing(host.name, dpu_name, HostStage.IN_PROGRESS, describe(host))
     if dpu is None:
         return Standing(host.name, "", HostStage.NOT_SERVED, "No DPU of this OVNKubeConfig is mapped to it.")
@@ -52,6 +54,15 @@ def evaluate(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Standi
         return Standing(host.name, dpu_name, HostStage.NOT_SERVED, wait.message)
     unverified = "It has not passed its verification. Run its hand-over again." if host.is_unverified else ""
     return Standing(host.name, dpu_name, HostStage.SERVED, f"{unverified} {missing}".strip())
+
+
+def describe_result(node: Obj, dpu: ServingDpu | None) -> str:
+    """Describe a host that has been handed over to this DPU, or taken back if there is none."""
+    name = name_of(node)
+    result = f"{dpu.name} provides the network of {name}." if dpu else f"{name} has its own network."
+    if dig(node, "spec", "unschedulable"):
+        result += f" It is still cordoned; `kubectl uncordon {quoted(name)}` in the tenant makes it schedulable."
+    return result
 
 
 def describe(host: HostState) -> str:

@@ -17,14 +17,18 @@ from dpu_operator.plan.nodes.host_label import (
     EVICTED,
     POOL_LABEL,
     PROGRESS,
+    HostProgress,
     as_label,
     dpu_host_label,
     is_for_hosts,
     is_in_transition,
 )
+from dpu_operator.plan.pods.symptoms import MGMT_PORT
 
 KEEP_CORDON = "dpu.openshift.io/keep-cordon"
 """Node annotation during a transition: an administrator had cordoned the host, so it stays cordoned afterwards."""
+MACHINE = "machine.openshift.io/machine"
+"""Node annotation: `namespace/name` of its Machine, if OpenShift's Machine API manages the host."""
 OWN_CHASSIS_ID = "dpu.openshift.io/own-chassis-id"
 """Node annotation: the chassis ID of the host's own Open vSwitch, recorded at the start of a hand-over."""
 REMOVED_CHASSIS_ID = "dpu.openshift.io/removed-chassis-id"
@@ -50,6 +54,8 @@ class HostState:
     """The rendered MachineConfig that the host runs."""
     hosts_config: Obj | None = None
     """The rendered MachineConfig of the hosts' pool."""
+    by_operator: bool = False
+    """Whether the operator moves it for `spec.hosts`. That changes some remedies, and makes some failures waits."""
 
     @property
     def name(self) -> str:
@@ -90,7 +96,15 @@ class HostState:
 
     @property
     def tainted(self) -> bool:
-        return any(dig(taint, "key") == HOST_LABEL for taint in list_at(self.node, "spec", "taints"))
+        return is_tainted(self.node)
+
+    @property
+    def is_handed_over(self) -> bool:
+        return is_handed_over(self.node, self.network_label)
+
+    @property
+    def has_own_network(self) -> bool:
+        return has_own_network(self.node, self.network_label)
 
     @property
     def in_pool(self) -> bool:
@@ -115,7 +129,7 @@ class HostState:
     @property
     def has_left_own_network(self) -> bool:
         """Whether the host runs without Open vSwitch, or its daemon has been sent a configuration without it."""
-        return any(map(is_for_hosts, pool_state.machine_state(self.node)[:2]))
+        return has_left_own_network(self.node)
 
     @property
     def kubelet_is_silent(self) -> bool:
@@ -166,6 +180,32 @@ class ServingDpu:
     def pod(self) -> Obj | None:
         """The DPU's ovnkube-node pod."""
         return next((pod for pod in self.infra.pods if text_at(pod, "spec", "nodeName") == self.name), None)
+
+
+def is_tainted(node: Obj) -> bool:
+    return any(dig(taint, "key") == HOST_LABEL for taint in list_at(node, "spec", "taints"))
+
+
+def has_left_own_network(node: Obj) -> bool:
+    return any(map(is_for_hosts, pool_state.machine_state(node)[:2]))
+
+
+def is_handed_over(node: Obj, label: tuple[str, str]) -> bool:
+    """Return whether a Node's hand-over is finished. `label` is the tenant's network label."""
+    labels, annotations = labels_of(node), map_at(node, "metadata", "annotations")
+    moved = (
+        POOL_LABEL in labels and labels.get(label[0]) == label[1] and is_for_hosts(pool_state.machine_state(node)[0])
+    )
+    if PROGRESS in annotations:
+        return moved and annotations[PROGRESS] == HostProgress.HANDED_OVER
+    # The first release left no annotation. Unlike a host that has just joined, one of its hosts has run ovnkube.
+    return moved and is_tainted(node) and MGMT_PORT in annotations
+
+
+def has_own_network(node: Obj, label: tuple[str, str]) -> bool:
+    """Return whether a Node has never been handed over, or its take-back is finished."""
+    marked = is_tainted(node) or labels_of(node).keys() & {label[0], POOL_LABEL} or has_left_own_network(node)
+    return not marked and not is_in_transition(node)
 
 
 def daemon_set_of(pod: Obj) -> str:

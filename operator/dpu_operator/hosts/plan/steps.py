@@ -1,7 +1,7 @@
 """The building blocks of a hand-over and a take-back.
 
 A transition is a list of phases. Each phase yields what it still needs, and is complete if it yields nothing. The
-command carries out the first step of the first incomplete phase, observes both clusters again, and repeats.
+mover carries out the first step of the first incomplete phase, observes both clusters again, and repeats.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -13,6 +13,7 @@ from dpu_operator.hosts.plan.ownership import without_claim
 from dpu_operator.hosts.plan.state import (
     FULL_OVNKUBE,
     KEEP_CORDON,
+    MACHINE,
     TAINT,
     HostState,
     ServingDpu,
@@ -23,10 +24,18 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.reasons import Course
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.maintenance.cases import EMPTIED_FOR
-from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, PROGRESS, HostProgress
+from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, is_held
+from dpu_operator.plan.maintenance.steps import EXCLUDED, REMEDIATION
+from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, FAILURE, PROGRESS, HostProgress
 from dpu_operator.plan.pods import crashes, symptoms
 from dpu_operator.plan.tenant.topology import detect
+
+NO_SCALE_DOWN = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
+"""Node annotation. Without it, the cluster autoscaler deletes the Machine of a node that is empty or not Ready."""
+_DISABLED_SCALE_DOWN = "dpu.openshift.io/disabled-scale-down"
+"""Node annotation: the transition has added `NO_SCALE_DOWN`, and must remove it."""
+_UNTIL_LIFTED = "until-lifted"
+"""The value of `KEEP_CORDON` if no reboot follows, so that an uncordon can't be the machine-config-operator's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +46,12 @@ class Action:
     patch: Obj | None = None
     apply: Obj | None = None
     evict: tuple[Obj, ...] = ()
+    optional: Obj | None = None
+    """More annotations for the patch. They are left out if the tenant rejects them, as the consent of 0.3.0 does."""
+    warnings: tuple[str, ...] = ()
+    """What an administrator has to know afterwards."""
+    begins: bool = False
+    """Whether it is the first step of a transition."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +62,8 @@ class Wait:
     """Completes "Waiting for …", and names an object."""
     detail: str = ""
     """That component's own status or error, and what to do about it."""
+    for_slot: bool = False
+    """Whether only other nodes are in the way. That time does not count towards `spec.hosts.timeoutSeconds`."""
 
     @property
     def message(self) -> str:
@@ -90,28 +107,48 @@ def node_patch(
 
 
 def begin(host: HostState, progress: HostProgress, annotations: Obj | None = None) -> Iterator[Action]:
-    """Record the direction on the Node, and keep the host cordoned and tainted until the transition finishes."""
+    """Record the direction on the Node, and close the host to pods, health checks and the autoscaler until the end."""
     closed = {"unschedulable": True, "taints": [*_other_taints(host), TAINT]}
-    not_empty = {EMPTIED_FOR: None}  # pods may have arrived while it was schedulable
+    labels = {} if REMEDIATION in host.labels else {REMEDIATION: "true"}
+    # Pods may have arrived while it was schedulable.
+    record: Obj = {EMPTIED_FOR: None} | ({EXCLUDED: "true"} if labels else {})
     if host.progress != progress:
-        record = {PROGRESS: str(progress), KEEP_CORDON: "true" if host.cordoned_by_administrator else None}
-        patch = node_patch(host, annotations=record | not_empty | (annotations or {}), spec=closed)
-        yield Action(f"Cordon and taint {host.name}.", patch)
+        keep = _UNTIL_LIFTED if progress is HostProgress.HANDING_OVER and host.switch_is_off else "true"
+        record |= {PROGRESS: str(progress), KEEP_CORDON: keep if host.cordoned_by_administrator else None}
+        patch = node_patch(host, labels=labels, annotations=record | (annotations or {}), spec=closed)
+        scales_down = MACHINE in host.annotations and NO_SCALE_DOWN not in host.annotations
+        optional = {NO_SCALE_DOWN: "true", _DISABLED_SCALE_DOWN: "true"} if scales_down else None
+        yield Action(f"Cordon and taint {host.name}.", patch, optional=optional, begins=True)
     # The machine-config-operator uncordons a node at the end of its update, and retries until that takes effect.
     elif not (host.cordoned and host.tainted) and not pool_state.is_updating(host.node):
-        yield Action(f"Cordon {host.name} again.", node_patch(host, annotations=not_empty, spec=closed))
+        if not host.cordoned and host.annotations.get(KEEP_CORDON) == _UNTIL_LIFTED:
+            record[KEEP_CORDON] = None
+        yield Action(f"Cordon {host.name} again.", node_patch(host, labels=labels, annotations=record, spec=closed))
 
 
 def finish(host: HostState, progress: HostProgress, *, keep_taint: bool, annotations: Obj | None = None) -> Action:
-    """Return the last step, which records the result and restores the cordon as it was before the transition."""
+    """Return the last step, which records the result and undoes the rest of `begin`."""
     keep_cordon = KEEP_CORDON in host.annotations
     spec = {"unschedulable": keep_cordon or None, "taints": [*_other_taints(host), *([TAINT] if keep_taint else [])]}
-    cleared = dict.fromkeys((KEEP_CORDON, EMPTIED_FOR, UNVERIFIED, FAILED_CHECKS))
-    record = {PROGRESS: str(progress)} | cleared | (annotations or {})
+    cleared, labels = [KEEP_CORDON, EMPTIED_FOR, UNVERIFIED, FAILED_CHECKS, FAILURE], {}
+    if EXCLUDED in host.annotations and not is_held(host.node):
+        cleared, labels = [*cleared, EXCLUDED], {REMEDIATION: None}
+    if _DISABLED_SCALE_DOWN in host.annotations:
+        cleared += [_DISABLED_SCALE_DOWN, NO_SCALE_DOWN]
+    record = {PROGRESS: str(progress)} | dict.fromkeys(cleared) | (annotations or {})
     message = f"Leave {host.name} cordoned, as it was before." if keep_cordon else f"Uncordon {host.name}."
     if not keep_taint:
         message += " Remove its taint."
-    return Action(message, node_patch(host, annotations=record, spec=spec))
+    return Action(message, node_patch(host, labels=labels, annotations=record, spec=spec))
+
+
+def restore_taint(host: HostState) -> Iterator[Action]:
+    if not host.tainted:
+        yield Action(f"Taint {host.name} again.", taint_patch(host))
+
+
+def taint_patch(host: HostState) -> Obj:
+    return node_patch(host, spec={"taints": [*_other_taints(host), TAINT]})
 
 
 def _other_taints(host: HostState) -> list[Obj]:

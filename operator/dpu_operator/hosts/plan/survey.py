@@ -1,154 +1,148 @@
-"""Compares `spec.hosts` with the tenant's Nodes, and finds the hosts that the operator has yet to move.
+"""Compares `spec.hosts` with the tenant's Nodes, and finds where each host stands.
 
-It needs only what the operator watches anyway, so a tenant whose hosts have all moved costs no further request.
+It needs only what the operator watches anyway, and nothing from its memory. So an edit, a restart or a lost status
+changes no result.
 """
 
-import enum
-from dataclasses import dataclass, replace
+import datetime as dt
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 
 from dpu_operator.hosts.plan import hand_over
 from dpu_operator.hosts.plan.mapped import serving_dpus
+from dpu_operator.hosts.plan.schedule import Direction, Move, recorded_direction, recorded_time
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.state import ServingDpu, network_label
+from dpu_operator.hosts.plan.state import has_own_network, is_handed_over, network_label
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import labels_of, map_at, name_of
+from dpu_operator.model.fields import annotations_of, dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import natural
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
+from dpu_operator.plan import field_owners
+from dpu_operator.plan.delivery.pool_state import machine_state
+from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
 from dpu_operator.plan.nodes.host_label import (
+    ATTEMPT,
     EVICTED,
-    FAILED_CHECKS,
+    FAILURE,
     MOVED_BY,
-    POOL_LABEL,
     PROGRESS,
+    WARNINGS,
     HostProgress,
     hosts_command,
+    is_for_hosts,
     is_in_transition,
 )
 
-
-class Direction(enum.StrEnum):
-    """The values of `action` in `status.hosts`."""
-
-    HAND_OVER = "HandOver"
-    TAKE_BACK = "TakeBack"
-
-    @property
-    def verb(self) -> str:
-        return "hand-over" if self is Direction.HAND_OVER else "take-back"
-
-
-@dataclass(frozen=True, slots=True)
-class Move:
-    """A host that is not where `spec.hosts` wants it."""
-
-    host: str
-    direction: Direction
-    under_way: bool = False
-    """Whether the operator has begun to move it. It may then have no network, and is finished in any case."""
-    failed_verification: bool = False
-    held: Reason | None = None
-    """Why the operator does not start it. `message` has the details."""
-    message: str = ""
+_CLAIMS = ("medik8s.io/drain", "medik8s.io/remediation", "node.kubernetes.io/out-of-service",
+           "ToBeDeletedByClusterAutoscaler")  # fmt: skip
+"""The taints by which other controllers mark a node that they maintain, fence or delete."""
 
 
 @dataclass(frozen=True, slots=True)
 class Survey:
     """The hosts that `spec.hosts` concerns."""
 
-    done: int = 0
+    settings: HostsSettings
     moves: tuple[Move, ...] = ()
     """Those under way first, then by name."""
+    done: Mapping[str, Direction] = field(default_factory=dict)
+    warnings: Mapping[str, list[str]] = field(default_factory=dict)
+    """What the operator has recorded on each host that it has moved or is moving."""
+    left_over: tuple[str, ...] = ()
+    """The fields of `spec.hosts` that are in force although Git has removed them. They pause it."""
 
-
-@dataclass(frozen=True, slots=True)
-class Rules:
-    """Decides where each Node should be."""
-
-    settings: HostsSettings
-    owner: str
-    """The OVNKubeConfig's `namespace/name`."""
-    label: str
-    """The key of the label by which the tenant leaves a node's network to its DPU."""
-
-    def direction(self, node: Obj) -> Direction | None:
-        """Return where a Node has yet to be moved. Only `takeBack` begins a take-back."""
-        marks = labels_of(node).keys() & {self.label, POOL_LABEL}
-        if name_of(node) in self.settings.take_back:
-            return Direction.TAKE_BACK if marks or is_in_transition(node) or self.is_under_way(node) else None
-        if self.is_under_way(node):
-            return _recorded_direction(node)
-        is_handed_over = len(marks) == 2 and _notes(node).get(PROGRESS) in (None, HostProgress.HANDED_OVER)
-        return Direction.HAND_OVER if self.settings.selects(node) and not is_handed_over else None
-
-    def is_under_way(self, node: Obj) -> bool:
-        """Return whether the operator is moving a host, or waits for the workloads that it has evicted from it."""
-        return self._is_ours(node) and (is_in_transition(node) or bool(_notes(node).get(EVICTED)))
-
-    def belongs_to_others(self, node: Obj) -> str:
-        """Return a message if moving this host would work against a command or another resource."""
-        name, mover = name_of(node), _notes(node).get(MOVED_BY, "A command")
-        if self._is_ours(node):
-            return ""
-        if is_in_transition(node):
-            again = hosts_command(_recorded_direction(node).verb, name)
-            return f"{mover} is moving {name}. If that was interrupted, run {again}."
-        if _notes(node).get(PROGRESS) == HostProgress.TAKEN_BACK and name not in self.settings.take_back:
-            forget = f"`kubectl annotate node {quoted(name)} {PROGRESS}-`"
-            return f"{mover} has taken {name} back. To have it handed over again, run {forget} in the tenant."
-        return ""
-
-    def permits(self, node: Obj, direction: Direction) -> bool:
-        """Return whether the operator may start or continue a transition, given the Node as it is now."""
-        has_arrived = self._is_ours(node) and PROGRESS in _notes(node) and _recorded_direction(node) is direction
-        wanted = self.direction(node)
-        return (wanted is direction and not self.belongs_to_others(node)) or (wanted is None and has_arrived)
-
-    def _is_ours(self, node: Obj) -> bool:
-        return _notes(node).get(MOVED_BY) == self.owner
-
-
-def rules_of(infra: InfraCluster, tenant: TenantCluster) -> Rules:
-    return Rules(HostsSettings.from_spec(infra.spec), infra.owner, network_label(tenant)[0])
+    @property
+    def served(self) -> list[str]:
+        return [host for host, direction in self.done.items() if direction is Direction.HAND_OVER]
 
 
 def survey(infra: InfraCluster, tenant: TenantCluster) -> Survey:
     """Return the hosts that are done, and those that have yet to move."""
-    rules = rules_of(infra, tenant)
-    settings, done, moves = rules.settings, 0, []
+    settings, label = HostsSettings.from_spec(infra.spec), network_label(tenant)
+    if left_over := _left_over(infra.config, settings):
+        settings = replace(settings, paused=True)
+    moves, done, warnings = [], {}, {}
     for node in tenant.nodes:
-        if direction := rules.direction(node):
-            others = rules.belongs_to_others(node)
-            held, failed = Reason.MOVED_BY_COMMAND if others else None, FAILED_CHECKS in _notes(node)
-            moves.append(Move(name_of(node), direction, rules.is_under_way(node), failed, held, others))
-        elif name_of(node) in settings.take_back or settings.selects(node):
-            done += 1
-    if any(map(_needs_dpu, moves)):
-        dpus = serving_dpus(infra, tenant)
-        moves = [_with_dpu(move, dpus.get(move.host)) if _needs_dpu(move) else move for move in moves]
+        name, notes = name_of(node), annotations_of(node)
+        is_ours, is_listed = notes.get(MOVED_BY) == infra.owner, name in settings.take_back
+        direction = Direction.TAKE_BACK if is_listed else Direction.HAND_OVER
+        # A host that has arrived is under way until the workloads that it has lost run again.
+        awaits_pods = notes.get(EVICTED) and (not is_listed or recorded_direction(node) is direction)
+        if is_ours and (is_in_transition(node) or awaits_pods):
+            direction = direction if is_listed else recorded_direction(node)
+            moves.append(Move(name, direction, under_way=True, failure=_failure(node, direction, settings, infra)))
+        elif not (is_listed or settings.selects(node)):
+            continue
+        elif has_own_network(node, label) if is_listed else is_handed_over(node, label):
+            done[name] = direction
+        else:
+            moves.append(_not_started(node, direction, settings, infra.now))
+            continue
+        if is_ours:
+            warnings[name] = text_at(notes, WARNINGS).splitlines()
+    moves = _with_dpus(moves, infra, tenant)
     for name in (settings.names | settings.take_back) - set(map(name_of, tenant.nodes)):
         direction = Direction.TAKE_BACK if name in settings.take_back else Direction.HAND_OVER
         moves.append(Move(name, direction, held=Reason.HOST_AWAITS_DPU, message=f"The tenant has no node {name}."))
-    return Survey(done, tuple(sorted(moves, key=lambda move: (not move.under_way, natural(move.host)))))
+    moves.sort(key=lambda move: (not move.under_way, natural(move.host)))
+    return Survey(settings, tuple(moves), done, warnings, left_over)
 
 
-def _needs_dpu(move: Move) -> bool:
-    return move.direction is Direction.HAND_OVER and not (move.under_way or move.held)
+def _left_over(config: Obj, settings: HostsSettings) -> tuple[str, ...]:
+    hosts = map_at(config, "spec", "hosts")
+    paths = field_owners.recorded(config, field_owners.LEFT_OVER)
+    keys = sorted({path[2] for path in paths if path[:2] == ("spec", "hosts") and len(path) > 2})
+    without = {key: HostsSettings.from_spec({"hosts": hosts | {key: None}}) for key in keys if key in hosts}
+    return tuple(f"spec.hosts.{key}" for key, other in without.items() if other != settings)
 
 
-def _with_dpu(move: Move, dpu: ServingDpu | None) -> Move:
-    """Hold a host back until its DPU is ready. It may be selected long before its card is installed."""
-    if dpu is None:
-        return replace(move, held=Reason.HOST_AWAITS_DPU, message=f"No DPU is mapped to {move.host}.")
-    problem = hand_over.dpu_problem(dpu)
-    return replace(move, held=Reason.HOST_AWAITS_DPU, message=problem.message) if problem else move
+def _failure(node: Obj, direction: Direction, settings: HostsSettings, infra: InfraCluster) -> str:
+    """Return why the present attempt has failed for a host under way, or an empty string."""
+    notes = annotations_of(node)
+    if recorded_direction(node) is not direction:
+        return ""
+    if ATTEMPT in notes:
+        return text_at(notes, FAILURE) if notes[ATTEMPT] == str(settings.attempt) else ""
+    # Release 0.3.0 kept failures only in the status.
+    wanted = {"name": name_of(node), "action": direction, "attempt": settings.attempt}
+    failures = list_at(infra.config, "status", "hosts", "failures")
+    return next((text_at(each, "message") for each in failures if wanted.items() <= each.items()), "")
 
 
-def _notes(node: Obj) -> Obj:
-    return map_at(node, "metadata", "annotations")
+def _not_started(node: Obj, direction: Direction, settings: HostsSettings, now: dt.datetime) -> Move:
+    name, notes, hands_over = name_of(node), annotations_of(node), direction is Direction.HAND_OVER
+    move, mover, since = Move(name, direction), notes.get(MOVED_BY, "A command"), recorded_time(node)
+    # A command that still runs takes its host again, which renews the time.
+    is_abandoned = MOVED_BY not in notes and (since is None or (now - since).total_seconds() > settings.timeout)
+    if is_in_transition(node) and not (is_abandoned and recorded_direction(node) is direction):
+        again = hosts_command(recorded_direction(node).verb, name)
+        return move.hold(Reason.MOVED_BY_COMMAND, f"{mover} is moving {name}. If that was interrupted, run {again}.")
+    if hands_over and notes.get(PROGRESS) == HostProgress.TAKEN_BACK and MOVED_BY not in notes:
+        forget = f"`kubectl annotate node {quoted(name)} {PROGRESS}-`"
+        message = f"A command has taken {name} back. To have it handed over again, run {forget} in the tenant."
+        return move.hold(Reason.MOVED_BY_COMMAND, message)
+    if hands_over and settings.problem:
+        return move.hold(Reason.HOSTS_INVALID, settings.problem)
+    if hands_over and is_for_hosts(machine_state(node)[0]):
+        # It has joined in the hosts' pool, or has lost its labels. Without Open vSwitch it has no network.
+        return replace(move, under_way=True, has_joined=True)
+    # A host that is drained for its DPU may need the take-back, because that DPU never returns.
+    ours = is_in_transition(node) or (not hands_over and notes.get(CORDONED_BEFORE) == "false")
+    if dig(node, "spec", "unschedulable") and not ours:
+        return move.hold(
+            Reason.HOST_CORDONED, f"{name} is cordoned. Its {direction.verb} starts when it is uncordoned."
+        )
+    if taint := next((each["key"] for each in list_at(node, "spec", "taints") if dig(each, "key") in _CLAIMS), ""):
+        return move.hold(Reason.HOST_CORDONED, f"Another controller has tainted {name} with {taint}.")
+    return move
 
 
-def _recorded_direction(node: Obj) -> Direction:
-    back = _notes(node).get(PROGRESS) in (HostProgress.TAKING_BACK, HostProgress.TAKEN_BACK)
-    return Direction.TAKE_BACK if back else Direction.HAND_OVER
+def _with_dpus(moves: list[Move], infra: InfraCluster, tenant: TenantCluster) -> list[Move]:
+    """Hold each host back until its DPU is ready. It may be selected long before its card is installed."""
+    new = {move.host for move in moves if move.direction is Direction.HAND_OVER and (move.waits or move.has_joined)}
+    dpus = serving_dpus(infra, tenant) if new else {}
+    problems = {host: f"No DPU is mapped to {host}." for host in new - dpus.keys()}
+    problems |= {host: each.message for host in new & dpus.keys() if (each := hand_over.dpu_problem(dpus[host]))}
+    return [move.hold(Reason.HOST_AWAITS_DPU, problems[move.host]) if move.host in problems else move for move in moves]

@@ -14,7 +14,7 @@ from dpu_operator.hosts.plan.steps import Action, Phase, Step, Wait, phase
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import BGP_LABEL, HostProgress, is_in_transition
+from dpu_operator.plan.nodes.host_label import BGP_LABEL, HostProgress
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 from dpu_operator.plan.tenant.topology import detect
@@ -26,12 +26,6 @@ _FOLLOWS_CHASSIS_ID = (4, 23)
 earlier ones may have that commit too."""
 
 
-def is_complete(host: HostState) -> bool:
-    """Return whether the host needs no further change."""
-    marked = host.tainted or host.network_label[0] in host.labels or needs_reboot(host)
-    return not marked and not is_in_transition(host.node)
-
-
 def needs_reboot(host: HostState) -> bool:
     """Return whether the host runs without Open vSwitch, or is about to."""
     return host.in_pool or host.has_left_own_network
@@ -39,7 +33,7 @@ def needs_reboot(host: HostState) -> bool:
 
 def phases(host: HostState) -> list[Phase]:
     """Return all phases of the take-back, or none for a host that has its own network."""
-    if is_complete(host):
+    if host.has_own_network:
         return []
     key, pool = host.network_label[0], machine_config.own_pool(host)
     found = [
@@ -109,5 +103,5 @@ def _finish(host: HostState) -> Action:
     last = steps.finish(host, HostProgress.TAKEN_BACK, keep_taint=False, annotations=records)
     removed = text_at(host.annotations, REMOVED_CHASSIS_ID)
     advice = _stale_chassis_advice(host, removed) if removed not in ("", host.annotations.get(CHASSIS_ID)) else ""
-    message = f"{last.message} Its chassis ID has changed. {advice}" if advice else last.message
-    return replace(last, message=message, evict=workloads.outdated_daemon_set_pods(host))
+    warnings = (f"The chassis ID of {host.name} has changed. {advice}",) if advice else ()
+    return replace(last, warnings=warnings, evict=workloads.outdated_daemon_set_pods(host))

@@ -12,6 +12,7 @@ from dpu_operator.hosts.plan.names import (
     OFFLOAD_REF,
     PODS,
     POOL,
+    POOL_LABELS,
     POOL_REF,
     PREFIX,
     SRIOV_CONFIG_REF,
@@ -42,7 +43,9 @@ ConditionPathExists=!/
 
 def pool() -> Obj:
     """Return the hosts' own pool. `maxUnavailable` and `paused` are left to the administrator."""
-    return {**pool_state.of_role(POOL), "metadata": _meta(POOL_REF)}
+    meta = _meta(POOL_REF)
+    meta["labels"] |= dict.fromkeys(POOL_LABELS, "")
+    return {**pool_state.of_role(POOL), "metadata": meta}
 
 
 def no_open_vswitch() -> Obj:

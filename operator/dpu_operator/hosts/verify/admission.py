@@ -52,7 +52,7 @@ def _rejection(obj: Obj, error: ApiError) -> RejectedError:
         "Use the account of the tenant's administrator."
         if _NO_PERMISSION in error.message
         else "Exempt the namespaces dpu-verify-* from that policy. If it only requires labels, add them with --label "
-        "(--verify-label in a hand-over)."
+        "(--verify-label in a hand-over, verificationLabels in spec.hosts)."
     )
     return RejectedError(
         f"The tenant rejected {obj['kind']} {name_of(obj)} of the verification: {quotable(error.message)}.", hint

@@ -56,8 +56,8 @@ class Hosts:
         """Return the host's Node, or an empty object if it is not known to exist now."""
         return self._nodes.get(host, {}) if self._tenant.link.state is LinkState.UP else {}
 
-    def uses_dpu(self, host: str) -> bool:
-        """Return whether the host is known to have left its network to a DPU."""
+    def needs_host_ovnkube(self, host: str) -> bool:
+        """Return whether ovnkube-node-dpu-host should be ready on the host, even if it was labelled by hand."""
         node = self.node(host)
         return bool(node) and self._label in labels_of(node) and not self.transition(host)
 
@@ -135,7 +135,8 @@ def _not_handed_over(node: Obj) -> Fact:
     host = name_of(node)
     if is_for_hosts(machine_state(node)[0]):
         message = f"Node {host} runs without Open vSwitch, but is not labelled as a DPU's host, so it has no network."
-        remedy = f"Run {hosts_command('prepare')}, and then {hosts_command('hand-over', host)}."
+        commands = f"{hosts_command('prepare')}, and then {hosts_command('hand-over', host)}"
+        remedy = f"Select it in spec.hosts, or run {commands}."
         return Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HAND_OVER_INCOMPLETE, remedy)
     taken_back = "was taken back, and " * (
         text_at(node, "metadata", "annotations", PROGRESS) == HostProgress.TAKEN_BACK
@@ -158,6 +159,8 @@ def failed_verification(node: Obj) -> Fact | None:
         return None
     message = f"Node {host} failed its verification ({quotable(checks)})."
     remedy = f"Run {hosts_command('hand-over', host)}, which repeats it and shows the cause."
+    if mover := text_at(node, "metadata", "annotations", MOVED_BY):
+        remedy = f"Fix the cause in HostsRolledOut of {quotable(mover)}, and increase its spec.hosts.attempt."
     return Fact(Subject.HOST, State.UNHEALTHY, message, Reason.VERIFICATION_FAILED, remedy)
 
 

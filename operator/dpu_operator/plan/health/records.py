@@ -105,7 +105,7 @@ class _Evaluator:
             self._common.get(Subject.KUBECONFIG),
             self._ovnkube(dpu),
             self._lease(dpu, host),
-            self._host_ovnkubes.fact(host_node, pod) if self._hosts.uses_dpu(host) else None,
+            self._host_ovnkubes.fact(host_node, pod) if self._hosts.needs_host_ovnkube(host) else None,
             host_fact,
             drain,
             self._findings.pods.get(dpu) or self._without_function.get(host) or self._common.get(Subject.PODS),

@@ -25,8 +25,18 @@ MOVED_BY = "dpu.openshift.io/moved-by"
 """Node annotation: the OVNKubeConfig for which the operator began the last transition. A command removes it."""
 EVICTED = "dpu.openshift.io/evicted"
 """Node annotation: the controllers of the pods that a transition evicts, until their replacements have started."""
+SINCE = "dpu.openshift.io/host-state-since"
+"""Node annotation: when `PROGRESS` last changed, or the present attempt began. Timeouts count from it."""
+ATTEMPT = "dpu.openshift.io/attempt"
+"""Node annotation: the `spec.hosts.attempt` under which the operator moves the host."""
+FAILURE = "dpu.openshift.io/failure"
+"""Node annotation: why that attempt has failed. It is removed when the host finishes, or the next attempt begins."""
+WARNINGS = "dpu.openshift.io/warnings"
+"""Node annotation: the warnings of the operator's last transition, one on each line."""
 _HOSTS_COMMAND_SINCE = (4, 20)
 """The first release that `dpu-operator hosts` supports."""
+CPU_LABELS = re.compile(r"feature\.node\.kubernetes\.io/(cpu|kernel)-|[a-z-]+\.node\.kubevirt\.io/")
+"""The labels that the operator does not keep. Node Feature Discovery and KubeVirt put hundreds on each Node."""
 _RENDERED_FOR_HOSTS = re.compile(r"rendered-dpu-host(-[0-9a-f]+)?")
 _BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 
@@ -120,8 +130,8 @@ def ordinary_workers(tenant: TenantCluster, hosts: Collection[str]) -> tuple[str
 class HandOver:
     """Advice for tenant nodes that have a DPU but still run their own network."""
 
-    def __init__(self, tenant: TenantCluster) -> None:
-        self._label = dpu_host_label(tenant)
+    def __init__(self, tenant: TenantCluster, *, by_operator: bool = False) -> None:
+        self._label, self._by_operator = dpu_host_label(tenant), by_operator
         self._tenant = tenant
 
     @cached_property
@@ -145,6 +155,8 @@ class HandOver:
             when = "Hand it over when MachineConfigApplied and HostsConfigured are True"
             pair = "=".join(as_label(self._label))
             return f"{when}: drain it, then run `kubectl label node {quoted(name)} {quoted(pair)}` in the tenant."
+        if self._by_operator:
+            return "The operator hands it over if spec.hosts selects it. HostsRolledOut shows the progress."
         if HOST_LABEL not in map_at(node, "metadata", "labels"):
             return f"Prepare it with {hosts_command('prepare')}. {when}: {hosts_command('hand-over', name)}."
         return f"{when}: {hosts_command('hand-over', name)}."

@@ -107,12 +107,13 @@ def map_nodes(
     env_overrides: Seen,
     current: Mapping[str, Assignment] | None = None,
     containers: Mapping[str, str] | None = None,
+    by_operator: bool = False,
 ) -> NodeMapping:
     """Map every DPU of the pool.
 
     `current` is the previous mapping. If two DPUs claim one tenant node, the one that already
     has it keeps it. `containers` has the ID of the running ovnkube container on each DPU, or is None if the pods have
-    not been listed.
+    not been listed. `by_operator` is whether the resource has `spec.hosts`, which changes a remedy.
     """
     current = current or {}
     dpus = tuple(sorted(dpus, key=name_of))
@@ -124,7 +125,7 @@ def map_nodes(
     unknown = _unknown(tenant.nodes_visibility) or _unusable_label(host_label)
     if not unknown:
         nodes = {name_of(node): node for node in tenant.nodes}
-        hand_over = HandOver(tenant)
+        hand_over = HandOver(tenant, by_operator=by_operator)
         for dpu, claim in named.items():
             if wrong := _wrong_node(dpu, claim, nodes, host_label, hand_over):
                 problems[dpu] = wrong

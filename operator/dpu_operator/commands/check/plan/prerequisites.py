@@ -74,7 +74,9 @@ def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
 def dpu_mapping(infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Obj]) -> NodeMapping:
     """Map the DPUs to hosts as the operator does: a DPU keeps the host that it already serves."""
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
-    return map_nodes(members, tenant=tenant, env_overrides=infra.env_overrides, current=current)
+    return map_nodes(
+        members, tenant=tenant, env_overrides=infra.env_overrides, current=current, by_operator="hosts" in infra.spec
+    )
 
 
 def _image(

@@ -57,7 +57,9 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     """Evaluate the health records from a command's own observation, and from what the operator has published."""
     members = pool_state.members(infra.pool.object, infra.nodes)
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
-    mapping = map_nodes(members, tenant=tenant, env_overrides=infra.env_overrides, current=current)
+    mapping = map_nodes(
+        members, tenant=tenant, env_overrides=infra.env_overrides, current=current, by_operator="hosts" in infra.spec
+    )
     waits = Hosts(tenant, mapping, infra.now).excuse(_waits(infra, tenant, mapping))
     conditions = [Condition.from_status(each) for each in infra.conditions]
     published = map_at(infra.config, "status", "findings")

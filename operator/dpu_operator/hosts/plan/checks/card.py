@@ -48,9 +48,9 @@ def functions(host: HostState, port: Port) -> Iterator[Finding]:
         return
     cause = "That container needs a Service, which the host does not reach before it has its virtual functions."
     if blocks_device_plugin(host.side.live.get(SRIOV_CONFIG_REF)):
+        how = "Turn" if host.by_operator else "Run `dpu-operator hosts prepare`, which turns"
         yield failed(
-            f"{DEVICE_PLUGIN_REF} has an init container. {cause} Run `dpu-operator hosts prepare`, which turns off the "
-            f"feature gate {DEVICE_PLUGIN_GATE}."
+            f"{DEVICE_PLUGIN_REF} has an init container. {cause} {how} off the feature gate {DEVICE_PLUGIN_GATE}."
         )
     else:
         yield pending(Wait(f"the SR-IOV operator to remove the init container of {DEVICE_PLUGIN_REF}", cause))

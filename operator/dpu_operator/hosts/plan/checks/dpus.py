@@ -85,13 +85,16 @@ def access(host: HostState, dpu: ServingDpu, readiness: Readiness) -> Iterator[F
     if readiness.access_error:
         yield warning(f"The permissions of the DPUs' kubeconfig could not be checked. {readiness.access_error}")
     elif problem := tenant_credentials_valid.dpu_credential_problem(dpu.infra, identity.method):
-        yield failed(problem.message)
+        # The operator admits the host itself, and the API server takes a moment to notice that.
+        admits = host.by_operator and problem.reason is Reason.MAY_NOT_IMPERSONATE
+        wait = steps.Wait(f"{host.name} to be admitted", "If this lasts, see TenantCredentialsValid.")
+        yield pending(wait) if admits else failed(problem.message)
     can_preset = bool(hand_over.preset_address(host, dpu))
     if readiness.webhook_denial:
         denied = f"The tenant's node identity webhook does not let ovnkube on {host.name} write {DPU_HOST_ADDR}"
         if can_preset:
             yield warning(
-                f"{denied}, so this command writes it. Until release 4.21, the host's address must not change."
+                f"{denied}, so the hand-over writes it. Until release 4.21, the host's address must not change."
             )
         else:
             yield failed(f"{denied}{steps.quoted(readiness.webhook_denial)}. Upgrade the tenant to 4.21 or later.")

@@ -1,8 +1,7 @@
 """Checks that every workload has somewhere to go, and that its PodDisruptionBudget lets it leave."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Sequence
-from functools import cached_property
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan import workloads
@@ -26,6 +25,13 @@ def is_accepted(workload: str, accepted: Collection[str]) -> bool:
     return workload in accepted or EVERY_WORKLOAD in accepted
 
 
+def option_for(host: HostState, names: Iterable[str]) -> str:
+    """Return what to add in order to accept the outage of these workloads."""
+    if host.by_operator:
+        return f"{', '.join(names)} to spec.hosts.allowStranded"
+    return f"--allow-stranded {' '.join(map(quoted, names))}"
+
+
 class Placement:
     """The checks of workloads for hosts that move together. The forecast is made once for all of them."""
 
@@ -34,6 +40,7 @@ class Placement:
     ) -> None:
         self.hosts, self.inventory = hosts, inventory
         self._seen, self._accepted = seen, accepted
+        self._risks = forecast(seen, hosts, inventory)
 
     def checks(self, host: HostState) -> list[CheckLine]:
         # Missing input must not block a take-back, which may be the only way to repair the host.
@@ -51,17 +58,13 @@ class Placement:
             *check("budgets", blocked, "No PodDisruptionBudget blocks the evictions."),
         ]
 
-    @cached_property
-    def _risks(self) -> list[Risk]:
-        return forecast(self._seen, self.hosts, self.inventory)
-
     def _places(self, host: HostState) -> Iterator[Finding]:
         groups = defaultdict(list)
         for risk in self._risks:
             if risk.host == host.name:
                 groups[risk.workload, risk.harm].append(risk)
         for (workload, harm), risks in groups.items():
-            message, option = _describe(risks), f"--allow-stranded {quoted(workload)}"
+            message, option = _describe(risks), option_for(host, [workload])
             # In a take-back, a workload that is down or scaled to zero has nothing to lose.
             works = is_ready(host.node) and (
                 _kind(workload) == "cronjob" or any(is_ready(each.pod or {}) for each in risks)

@@ -8,7 +8,7 @@ from dpu_operator.hosts.plan.names import POOL
 from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.model.fields import dig, name_of, text_at
 from dpu_operator.plan.health.hosts import failed_verification
-from dpu_operator.plan.nodes.host_label import is_in_transition
+from dpu_operator.plan.nodes.host_label import hosts_command, is_in_transition
 
 
 def findings(host: HostState, name: str, selected: Collection[str]) -> Iterator[Finding]:
@@ -17,8 +17,17 @@ def findings(host: HostState, name: str, selected: Collection[str]) -> Iterator[
     A `selected` host that has failed its verification is verified again first, so it only makes this one wait.
     """
     pool = host.pool(name)
-    if not pool:
-        yield failed(f"The tenant has no MachineConfigPool {name}. Run `dpu-operator hosts prepare` first.")
+    if host.by_operator and layering.find(host.side, pool).config:
+        # No policy can check whether an image is the administrator's, and choosing one is root on the host.
+        command = hosts_command("hand-over" if name == POOL else "take-back", host.name)
+        yield failed(
+            f"MachineConfigPool {name} has a layered OS image, which the operator may not assign to a node. "
+            f"Use {command} instead."
+        )
+    elif not pool:
+        # For the operator, the check of the preparation has the remedy.
+        remedy = "" if host.by_operator else " Run `dpu-operator hosts prepare` first."
+        yield failed(f"The tenant has no MachineConfigPool {name}.{remedy}")
     elif dig(pool, "spec", "paused"):
         yield failed(f"MachineConfigPool {name} is paused. Resume it, or wait for the operator that paused it.")
     else:
@@ -35,7 +44,8 @@ def _room(host: HostState, name: str, selected: Collection[str]) -> Iterator[Fin
     nodes = pool_limit.competitors(host, name)
     retried = {name_of(node) for node in nodes if failed_verification(node)}.intersection(selected)
     persistent = [node for node in nodes if not pool_limit.is_transient(node) and name_of(node) not in retried]
-    if full := next(pool_limit.wait_for_room(host, name, persistent), None):
+    # A command has to end. The operator can wait for as long as those nodes are unavailable.
+    if not host.by_operator and (full := next(pool_limit.wait_for_room(host, name, persistent), None)):
         yield failed(
             f"MachineConfigPool {name} has no room for another reboot. {full.detail} "
             "Uncordon or repair these nodes, or raise maxUnavailable."

@@ -4,17 +4,17 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from dpu_operator.hosts.model import Readiness
-from dpu_operator.hosts.plan import machine_config, refusals, steps, take_back, virtual_functions, workloads
-from dpu_operator.hosts.plan.changes import changes, unserved
-from dpu_operator.hosts.plan.checks import card, dpus, features, pools
+from dpu_operator.hosts.plan import drift, machine_config, refusals, steps, take_back, virtual_functions, workloads
+from dpu_operator.hosts.plan.changes import unserved
+from dpu_operator.hosts.plan.checks import card, dpus, features, health_checks, inheritance, pools
 from dpu_operator.hosts.plan.checks.placement import Placement
-from dpu_operator.hosts.plan.checks.result import Finding, check, failed, pending, warning
+from dpu_operator.hosts.plan.checks.result import POOL_CHECK, Finding, check, failed, pending, warning
 from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
 from dpu_operator.model.checks import CheckLine, CheckResult
-from dpu_operator.model.kinds import MACHINE_CONFIG, MUTATING_POLICY, SRIOV_NODE_STATE
+from dpu_operator.model.kinds import SRIOV_NODE_STATE
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
@@ -32,6 +32,8 @@ def before_hand_over(
     basics = check("tenant", tenant, "The tenant supports hosts with DPUs.")
     if basics[0].result is CheckResult.OK:
         basics += check("preparation", preparation(host, dpu, plan), f"The tenant is prepared for {name}.")
+    if host.has_left_own_network and is_in_transition(host.node):
+        basics = _as_warnings(basics)
     if dpu and name in HostsSettings.from_spec(dpu.infra.spec).take_back:
         listed = f"spec.hosts.takeBack of {dpu.infra.owner} lists {name}, so the operator would take it back."
         basics += check("selection", [failed(f"{listed} Remove it there first.")], "")
@@ -48,8 +50,14 @@ def before_hand_over(
         *check("mapping", dpus.mapping(host, dpu), f"No MAC address contradicts that {dpu.name} sits in {name}."),
         *check("permissions", dpus.access(host, dpu, readiness), f"The DPUs' kubeconfig may act for {name}."),
         *check("host", _machine(host), f"{name} reaches the API server and can be updated."),
-        *check("pool", pools.findings(host, POOL, placement.hosts), f"MachineConfigPool {POOL} has room."),
+        *check(POOL_CHECK, pools.findings(host, POOL, placement.hosts), f"MachineConfigPool {POOL} has room."),
         *check("OS", pools.operating_system(host), f"{name} keeps its OS image."),
+        *check(
+            "kubelet",
+            inheritance.kubelet_configs(host.side, machine_config.present_pool(host)),
+            f"{name} keeps its KubeletConfigs.",
+        ),
+        *check("remediation", health_checks.findings(host, inventory), "No MachineHealthCheck would replace it."),
         *check("link", card.link(host, port), f"{SRIOV_NODE_STATE.kind} {name} reports no fault of {port.name}."),
         *check("address", card.address(host, port, readiness), f"{port.name} has one; no bond or VLAN is reported."),
         *check("NMState", card.nmstate(host, inventory), "NMState does not define br-ex."),
@@ -58,26 +66,30 @@ def before_hand_over(
         *check("DaemonSets", _daemon_sets(host), "The taint keeps no DaemonSet off the host."),
         *placement.checks(host),
     ]
-    if host.has_left_own_network:
-        # Stopping now would only leave the host without any network.
-        found = [replace(each, result=CheckResult.WARNING) for each in found if each.result is not CheckResult.OK]
-    return basics + found
+    return basics + (_as_warnings(found) if host.has_left_own_network else found)
+
+
+def _as_warnings(lines: list[CheckLine]) -> list[CheckLine]:
+    """Return the findings for a host that has no Open vSwitch. Stopping would only leave it without any network."""
+    return [replace(each, result=CheckResult.WARNING) for each in lines if each.result is not CheckResult.OK]
 
 
 def before_take_back(host: HostState, placement: Placement) -> list[CheckLine]:
     """Check everything that can be known before the host's labels change."""
     if problems := list(_is_dpu(host)):
         return check("node", problems, "")
-    if take_back.is_complete(host):
+    if host.has_own_network:
         return []
     found = check("host", _connection(host), f"{host.name} reaches the API server.")
     if take_back.needs_reboot(host):
         pool = machine_config.own_pool(host)
         found += check("Open vSwitch", _mask(host), "It will start after the reboot.")
-        found += check("pool", pools.findings(host, pool, placement.hosts), f"MachineConfigPool {pool} has room.")
+        found += check(POOL_CHECK, pools.findings(host, pool, placement.hosts), f"MachineConfigPool {pool} has room.")
         # Only warnings: a take-back may be the one way to give the host a network again.
         side_effects = map(warning, machine_config.unwanted_changes(host, pool))
         found += check("OS", side_effects, "It loses no layered image, and no paused pool holds back an update.")
+        remediation = (warning(each.message) for each in health_checks.findings(host, placement.inventory))
+        found += check("remediation", remediation, "No MachineHealthCheck would replace it.")
     is_drained = host.network_label[0] not in host.labels
     return [
         *found,
@@ -98,15 +110,14 @@ def preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Ite
         others = listed([each.name for each in plan.hosts], 10) or "none"
         yield failed(f"No DPU is mapped to {host.name}. Hosts that can be handed over: {others}.")
     else:
-        wanted = plan.objects_for([host.name])
         # Each transition updates the list of hosts itself, a moment after it has changed its host's label.
-        needed = [each for each in changes(wanted, host.side.live) if each.ref != HOSTS_REF]
-        if is_in_transition(host.node) and host.has_left_own_network:
-            # It has no pod network until it is finished, which an earlier release's objects allow too.
-            needed = [
-                each for each in needed if not (each.fields and each.ref.kind in (MACHINE_CONFIG, MUTATING_POLICY))
-            ]
-        if change := next(iter(needed), None):
+        needed = [each for each in drift.missing(plan, [host.name], host.side) if each.ref != HOSTS_REF]
+        if host.by_operator:
+            yield from (failed(drift.describe(e, host.side)) for e in needed if not drift.is_writable(e.ref))
+            yield from (
+                pending(steps.Wait(f"the operator to write {e.ref}")) for e in needed if drift.is_writable(e.ref)
+            )
+        elif change := next(iter(needed), None):
             state = "is out of date" if change.fields else "is missing"
             yield failed(f"{change.ref} {state}. Run `dpu-operator hosts prepare` first, which shows what it changes.")
 
@@ -158,7 +169,7 @@ def _connection(host: HostState) -> Iterator[Finding]:
     yield failed(
         f"{host.name} does not reach the API server, so it must be fixed at its console. {steps.node_status(host)} "
         "If its DPU is down, start the DPU, or connect the host through another port, or set the card to NIC mode "
-        "(INTERNAL_CPU_OFFLOAD_ENGINE=1) and power-cycle the host. Then run this command again."
+        "(INTERNAL_CPU_OFFLOAD_ENGINE=1) and power-cycle the host."
     )
 
 
@@ -182,5 +193,5 @@ def _chassis_id(host: HostState) -> Iterator[Finding]:
     if take_back.has_foreign_chassis_id(host):
         yield warning(
             f"The ID on Node {host.name} may be its DPU's, and is replaced by the host's own. If it changes and other "
-            "nodes need a correction, the last step prints the command."
+            "nodes need a correction, the last step reports the command."
         )

@@ -7,6 +7,33 @@ from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan.steps import Wait
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import Kind
+from dpu_operator.model.prose import counted
+
+POOL_CHECK = "pool"
+"""The one check whose pending findings are the same for every host, so that no other could go first."""
+
+
+@dataclass(frozen=True, slots=True)
+class CheckGroup:
+    """The messages of some hosts that differ only in the host's name. `message` is that of the first."""
+
+    result: CheckResult
+    pattern: tuple[str, ...]
+    message: str
+    hosts: list[str]
+
+    def __str__(self) -> str:
+        more = f" and {counted(len(self.hosts) - 1, 'other host')}" if len(self.hosts) > 1 else ""
+        return f"{self.hosts[0]}{more}: {self.message}" if self.hosts else self.message
+
+
+def grouped(lines: Iterable[tuple[str, CheckLine]], result: CheckResult) -> list[CheckGroup]:
+    """Group the lines with this result, each given with its host. A line about the whole tenant has an empty name."""
+    groups: dict[tuple[str, ...], CheckGroup] = {}
+    for host, message in dict.fromkeys((host, line.message) for host, line in lines if line.result is result):
+        pattern = tuple(message.split(host)) if host else (message,)
+        groups.setdefault(pattern, CheckGroup(result, pattern, message, [])).hosts.extend([host] if host else [])
+    return list(groups.values())
 
 
 @dataclass(frozen=True, slots=True)

@@ -236,7 +236,7 @@ def test_forwarding_is_advised_only_if_a_host_forwards(clusters, cause):
     cause(clusters)
     found = clusters.plan()
     assert "Network" not in kinds(found)
-    assert any("--ip-forwarding enables that for every node" in note for note in found.notes)
+    assert any("--ip-forwarding` enables that for every node" in note for note in found.notes)
     found = clusters.plan(ip_forwarding=True)
     gateway = one(found, OPERATOR_NETWORK)["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["gatewayConfig"]
     assert gateway == {"ipForwarding": "Global"}

@@ -47,6 +47,8 @@ def test_prints_manifests_and_writes_nothing(capsys, clusters):
     code, out, err = prepare(capsys, "--print=yaml")
     assert code == 0
     objects = [each for each in yaml.safe_load_all(out) if each]
+    for node in (each for each in objects if each["kind"] == "Node"):
+        assert node["metadata"]["annotations"].pop("kustomize.toolkit.fluxcd.io/ssa") == "Merge"
     assert list(map(without_prune_protection, objects)) == list(clusters.plan().objects)
     assert out.startswith("# What the hosts of tenant-1/cluster need in the tenant api.tenant.example:6443.\n")
     assert "never `kubectl delete`" in out.partition("---")[0]

@@ -9,11 +9,14 @@ import pytest
 
 from dpu_operator.commands.common import access as kubeconfigs
 from dpu_operator.commands.common import resource
-from dpu_operator.commands.hosts import hosts
+from dpu_operator.commands.hosts import hosts, preview
 from dpu_operator.hosts import host_readiness, observer, rollout
 from dpu_operator.hosts.observe import POOLS
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.model.kinds import SRIOV_POLICY
+from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.observe.watches import dpu_permissions
+from tests.unit.operator.commands.hosts.transition.operator_rig import Operator
 from tests.unit.operator.commands.hosts.transition.world import HOST, bare_world, prepared_world
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
 from tests.unit.operator.test_cli import run
@@ -169,7 +172,7 @@ def command(bare, capsys, monkeypatch, tmp_path):
 
     for name in ("infra", "tenant"):
         (tmp_path / name).write_text(with_cluster(server=f"https://api.{name}.example:6443"), encoding="utf-8")
-    for module in (hosts, observer, resource, host_readiness, dpu_permissions):
+    for module in (hosts, preview, observer, resource, host_readiness, dpu_permissions):
         monkeypatch.setattr(module, "Cluster", connect)
     monkeypatch.setattr(kubeconfigs, "admin_access", _load_access)
     monkeypatch.setattr(rollout, "FIRST_INTERVAL", 0.0)
@@ -179,3 +182,19 @@ def command(bare, capsys, monkeypatch, tmp_path):
     monkeypatch.setattr(observer.Observer, "verify", command.verify)
     yield command
     signal.signal(signal.SIGINT, previous)
+
+
+@pytest.fixture
+async def operator(world, monkeypatch):
+    """The operator, in a tenant that has the administrator's settings, but whose hosts are not admitted or prepared."""
+    for ref in [ref for ref in world.tenant.objects if ref.kind == SRIOV_POLICY]:
+        world.tenant.remove(ref)
+    for host in world.hosts:
+        world.label(host, **{HOST_LABEL: None})
+    running = Operator(world)
+    for module in (host_readiness, dpu_permissions):
+        monkeypatch.setattr(module, "Cluster", lambda *_, **__: world.dpu_account)
+    monkeypatch.setattr(observer.Observer, "verify", running.verify)
+    await running.restart()
+    yield running
+    await running.close()

@@ -222,7 +222,7 @@ HARMLESS = {
     "NMState policy for another interface": lambda w: nmstate_policy(w, "eno2"),
 }
 WARNINGS = {
-    "old webhook": (lambda w: reject(w.webhook_account, DENIED), "so this command writes it"),
+    "old webhook": (lambda w: reject(w.webhook_account, DENIED), "so the hand-over writes it"),
     "one of two egress nodes": (lambda w: egress_nodes(w, HOST, "worker-0"), "it gets no egress address"),
     "secondary network": (lambda w: network(w, "secondary"), "(shop/blue) has a limit"),
     "BGP": (lambda w: enable(w, routeAdvertisements="Enabled"), "Run FRR on the DPUs"),

@@ -1,83 +1,79 @@
-"""What the operator does for `spec.hosts`, given the state of the Nodes, and how it yields to a command."""
+"""Where each host of `spec.hosts` stands, given its Node, and how the operator shares hosts with a command."""
 
-import asyncio
 import dataclasses
+import datetime as dt
+import json
+from pathlib import Path
 
 import pytest
+import yaml
 
-from dpu_operator.hosts import observer, session
-from dpu_operator.hosts.plan import agenda
-from dpu_operator.hosts.plan.agenda import Agenda, Stop
-from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.survey import Direction, rules_of, survey
-from dpu_operator.model.kinds import NODE, OVN_KUBE_CONFIG
+from dpu_operator.hosts.plan.agenda import Agenda
+from dpu_operator.hosts.plan.schedule import Direction
+from dpu_operator.hosts.plan.survey import survey
+from dpu_operator.model.kinds import OVN_KUBE_CONFIG
 from dpu_operator.model.objects import Ref
-from dpu_operator.plan.maintenance.cases import HELD_FOR
-from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, EVICTED, FAILED_CHECKS, MOVED_BY, POOL_LABEL, PROGRESS
-from dpu_shared.errors import UserError
+from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, EVICTED, MOVED_BY, POOL_LABEL, PROGRESS, SINCE
 from dpu_shared.node_report import State
-from tests.unit.operator.commands.hosts.transition.world import HOST
-from tools.lab.cluster import mco
+from tests.unit.operator.commands.hosts.transition.operator_rig import OWNER
+from tests.unit.operator.commands.hosts.transition.world import HOST, pod
+from tests.unit.operator.worlds import NOW, example_config
+from tools.lab.cluster import mco, mco_rules
+from tools.lab.hosts.workers import MGMT_PORT
 
-OWNER, OVER, BACK = "tenant-1/cluster", Direction.HAND_OVER, Direction.TAKE_BACK
-SERVED = {DPU_HOST_LABEL: "", POOL_LABEL: ""}
+OVER, BACK = Direction.HAND_OVER, Direction.TAKE_BACK
+LABELS = {DPU_HOST_LABEL: "", POOL_LABEL: ""}
+TAINTED = {"taints": [{"key": "dpu.openshift.io/host", "effect": "NoSchedule"}]}
+BOOTED = {mco_rules.CURRENT: "rendered-dpu-host-0a", mco_rules.DESIRED: "rendered-dpu-host-0a"}
+SERVED = {"labels": LABELS, "spec": TAINTED, MGMT_PORT: "{}", **BOOTED}
 SELECTED, LISTED = {"names": [HOST]}, {"takeBack": [HOST]}
+RECENTLY, LONG_AGO = ({SINCE: (NOW - dt.timedelta(minutes=minutes)).isoformat()} for minutes in (59, 61))
+FENCED = {"spec": {"taints": [{"key": "medik8s.io/remediation", "effect": "NoExecute"}]}}
+CORDONED = {"spec": {"unschedulable": True}}
 
 
-def mark(world, progress=None, *, labels=None, by=None, host=HOST, **more):
+def mark(world, progress=None, *, labels=None, spec=None, by=None, **more):
     annotations = {PROGRESS: progress, MOVED_BY: by, **more}
-    world.api.patch("v1/Node", host, {"metadata": {"labels": labels or {}, "annotations": annotations}})
+    patch = {"metadata": {"labels": labels or {}, "annotations": annotations}, "spec": spec or {}}
+    world.api.patch("v1/Node", HOST, patch)
 
 
-def observed(world, hosts):
+def planned(world, hosts):
     infra, side = world.observe()
-    config = infra.config | {"spec": infra.spec | {"hosts": hosts}}
-    return dataclasses.replace(infra, config=config), side.tenant
+    infra = dataclasses.replace(infra, config=infra.config | {"spec": infra.spec | {"hosts": hosts}})
+    return Agenda(survey(infra, side.tenant))
 
 
-def planned(world, hosts, stops=None):
-    infra, tenant = observed(world, hosts)
-    return Agenda(HostsSettings.from_spec(infra.spec), survey(infra, tenant), stops or {})
-
-
-def moves(found):
-    return {host: direction for direction in Direction for host in found.hosts(direction)}
-
-
+RACK = {"selector": {"matchLabels": {"rack": "7"}}}
 CASES = {
     "selected by name": ({}, SELECTED, OVER, "HandingOver"),
-    "selected by label": ({"labels": {"rack": "7"}}, {"selector": {"matchLabels": {"rack": "7"}}}, OVER, "HandingOver"),
-    "not selected": ({}, {"selector": {"matchLabels": {"rack": "7"}}}, None, "NoHostSelected"),
-    "paused": ({}, SELECTED | {"paused": True}, None, "HostsPaused"),
-    "served": ({"progress": "HandedOver", "labels": SERVED}, SELECTED, None, "HostsMoved"),
-    "served by an earlier release": ({"labels": SERVED}, SELECTED, None, "HostsMoved"),
-    "served, and no longer selected": (
-        {"progress": "HandedOver", "labels": SERVED, "by": OWNER},
-        {},
-        None,
-        "NoHostSelected",
-    ),
+    "selected by label": ({"labels": {"rack": "7"}}, RACK, OVER, "HandingOver"),
+    "not selected": ({}, RACK, None, "NoHostSelected"),
+    "paused": ({}, SELECTED | {"paused": True}, OVER, "HostsPaused"),
+    "served": (SERVED | {"progress": "HandedOver"}, SELECTED, None, "HostsMoved"),
+    "served by the first release": (SERVED, SELECTED, None, "HostsMoved"),
+    "only labelled": ({"labels": LABELS}, SELECTED, OVER, "HandingOver"),
+    "joined with labels and taint": (SERVED | {MGMT_PORT: None}, SELECTED, OVER, "HandingOver"),
+    "joined, and paused": (BOOTED, SELECTED | {"paused": True}, OVER, "HandingOver"),
+    "served, and no longer selected": (SERVED | {"progress": "HandedOver", "by": OWNER}, {}, None, "NoHostSelected"),
     "under way, and no longer selected": ({"progress": "HandingOver", "by": OWNER}, {}, OVER, "HandingOver"),
-    "under way, and paused": (
-        {"progress": "HandingOver", "by": OWNER},
-        SELECTED | {"paused": True},
-        OVER,
-        "HandingOver",
-    ),
-    "its workloads have not returned": (
-        {"progress": "HandedOver", "labels": SERVED, "by": OWNER, EVICTED: "a"},
-        {},
-        OVER,
-        "HandingOver",
-    ),
-    "listed for a take-back": ({"progress": "HandedOver", "labels": SERVED}, SELECTED | LISTED, BACK, "TakingBack"),
+    "under way, and paused": ({"progress": "HandingOver", "by": OWNER}, {"paused": True}, OVER, "HandingOver"),
+    "its pods are missing": (SERVED | {"progress": "HandedOver", "by": OWNER, EVICTED: "a"}, {}, OVER, "HandingOver"),
+    "listed for a take-back": (SERVED | {"progress": "HandedOver"}, SELECTED | LISTED, BACK, "TakingBack"),
     "listed, with its own network": ({}, SELECTED | LISTED, None, "HostsMoved"),
     "half taken back, and no longer listed": ({"progress": "TakingBack", "by": OWNER}, SELECTED, BACK, "TakingBack"),
     "taken back, and no longer listed": ({"progress": "TakenBack", "by": OWNER}, SELECTED, OVER, "HandingOver"),
     "taken back by a command": ({"progress": "TakenBack"}, SELECTED, None, "MovedByCommand"),
-    "moved by a command": ({"progress": "HandingOver"}, SELECTED, None, "MovedByCommand"),
+    "moved by a command": ({"progress": "HandingOver"} | RECENTLY, SELECTED, None, "MovedByCommand"),
+    "abandoned by a command": ({"progress": "HandingOver"} | LONG_AGO | CORDONED, SELECTED, OVER, "HandingOver"),
+    "abandoned in the other direction": ({"progress": "TakingBack"} | LONG_AGO, SELECTED, None, "MovedByCommand"),
     "moved by another resource": ({"progress": "HandingOver", "by": "a/b"}, LISTED, None, "MovedByCommand"),
-}
+    "cordoned": (CORDONED, SELECTED, None, "HostCordoned"),
+    "fenced": (FENCED, SELECTED, None, "HostCordoned"),
+    "cordoned, and listed": (SERVED | CORDONED, LISTED, None, "HostCordoned"),
+    "drained for its DPU, and listed": (SERVED | CORDONED | {CORDONED_BEFORE: "false"}, LISTED, BACK, "TakingBack"),
+}  # fmt: skip
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -85,116 +81,89 @@ def test_node_and_spec_decide_the_move(world, case):
     node, hosts, direction, reason = CASES[case]
     mark(world, **node)
     found = planned(world, hosts)
-    assert (moves(found), found.report().condition.reason) == ({HOST: direction} if direction else {}, reason)
+    moves = [move.direction for move in found.moves if not move.held]
+    assert (moves, found.report().condition.reason) == ([direction] if direction else [], reason)
 
 
 def test_host_without_a_ready_dpu_holds_up_no_other(world):
     world.report(state=State.BLOCKED)
     found = planned(world, {"names": [*world.hosts[:2], "not-yet"]})
-    assert moves(found) == {world.hosts[1]: OVER}
+    assert [move.host for move in found.moves if move.waits] == [world.hosts[1]]
     waits = {each["name"]: each["message"] for each in found.report().status["pending"]}
     assert ("dpu-0 is not ready" in waits[HOST], waits["not-yet"]) == (True, "The tenant has no node not-yet.")
 
 
-STOP = Stop(HOST, OVER, 1, "No traffic.")
+UNUSABLE = {
+    "'team=Net Ops', which is not a valid label": {"verificationLabels": {"team": "Net Ops"}},
+    "privileged pods": {"verificationLabels": {"pod-security.kubernetes.io/enforce": "privileged"}},
+    "'rack id=7'": {"selector": {"matchLabels": {"rack id": "7"}}},
+    "'rack=r7,r8'": {"selector": {"matchExpressions": [{"key": "rack", "operator": "In", "values": ["r7,r8"]}]}},
+    "CPU and kernel features": {
+        "selector": {"matchExpressions": [{"key": "feature.node.kubernetes.io/cpu-x", "operator": "DoesNotExist"}]}
+    },
+}
 
 
-@pytest.fixture
-def stopped(world):
-    """The first host has failed its verification, the second is under way, and the third has not started."""
-    mark(world, "HandingOver", by=OWNER, **{FAILED_CHECKS: "worker"})
-    mark(world, "HandingOver", by=OWNER, host=world.hosts[1])
-    return world
+@pytest.mark.parametrize("cause", UNUSABLE)
+def test_label_that_cannot_work_starts_no_host(world, command, cause):
+    found = planned(world, SELECTED | UNUSABLE[cause])
+    condition = found.report().condition
+    assert (condition.reason, cause in condition.message) == ("HostsInvalid", True)
+    assert not [move for move in found.moves if not move.held]
+    assert cause in preview(command, SELECTED | UNUSABLE[cause], code=1).err
 
 
-def test_agenda_after_a_failure_has_only_the_other_hosts_under_way(stopped):
-    selected = {"names": stopped.hosts}
-    assert moves(planned(stopped, selected)) == dict.fromkeys(stopped.hosts, OVER)
-    assert moves(planned(stopped, selected, {OVER: STOP})) == {stopped.hosts[1]: OVER}
+def preview(command, hosts, *options, code=0):
+    config = example_config()
+    Path("resource.yaml").write_text(yaml.safe_dump(config | {"spec": config["spec"] | {"hosts": hosts}}), "utf-8")
+    return command("preview", "-f", "resource.yaml", *options, code=code)
 
 
-def test_failure_is_the_reason_of_the_condition(stopped):
-    assert planned(stopped, {"names": stopped.hosts}, {OVER: STOP}).report().condition.reason == "HostMoveFailed"
+def test_preview_shows_the_findings_of_every_host(world, command):
+    for host in world.hosts[:2]:
+        world.tenant.put(pod(f"alone-{host[-1]}", owner=None, node=host))
+    world.tenant.put(pod("csi", owner="DaemonSet", node=world.hosts[2]))
+    world.spec(world.hosts[1], unschedulable=True)
+    found = json.loads(preview(command, {"names": world.hosts}, "-o", "json").out)
+    assert [each["waits"] for each in found["hosts"]] == [True, True, False]
+    for result, host, text in (("failed", 0, "alone-0"), ("failed", 1, "alone-1"), ("warning", 2, "shop/csi")):
+        first = next(each for each in found["checks"] if text in each["message"])
+        assert (first["result"], first["names"]) == (result, [world.hosts[host]])
+    assert world.tenant.writes == []
 
 
-def test_failure_can_be_read_back_from_the_status(stopped):
-    status = planned(stopped, {"names": stopped.hosts}, {OVER: STOP}).report().status
-    assert Stop.from_status({"status": {"hosts": status}}) == [STOP]
+def test_preview_does_not_report_what_the_operator_prepares(bare, command):
+    for each in bare.plan().objects_for(()):
+        bare.api.apply(each)
+    bare.settle()
+    outcome = preview(command, {"names": bare.hosts})
+    assert outcome.err == "3 hosts would move, 0 would wait, and 0 need no change.\n"
 
 
-def test_failure_stays_in_the_status_while_the_tenant_is_unknown(stopped):
-    status = planned(stopped, {"names": stopped.hosts}, {OVER: STOP}).report().status
-    assert agenda.unknown({}, [STOP], "it is unreachable").status["failures"] == status["failures"]
+def test_preview_names_the_missing_consent(world, command):
+    world.api.delete(mco.POOL, "dpu-host")
+    world.set_release("4.23.1")
+    assert "dpu-host-0 and 2 other hosts: MachineConfigPool dpu-host is missing" in (
+        error := preview(command, {"names": world.hosts}).err
+    )
+    assert ("hosts manifests -f FILE --release 4.23`" in error, "hosts prepare" in error) == (True, False)
 
 
-def test_agenda_has_the_take_back_of_the_failed_host(stopped):
-    """The agenda only selects hosts. Whether one gets a slot is decided by the session."""
-    assert moves(planned(stopped, {"names": stopped.hosts} | LISTED, {OVER: STOP}))[HOST] is BACK
+def test_preview_rejects_a_control_plane_node(world, command):
+    world.label(HOST, **{"node-role.kubernetes.io/control-plane": ""})
+    assert "is a control plane node" in preview(command, SELECTED).last_line
 
 
 def test_command_takes_a_host_from_the_operator(world, command):
     command.interrupt_after(2)
     command.hand_over(code=130)
     world.annotate(HOST, {MOVED_BY: OWNER})
-    rules = rules_of(*observed(world, SELECTED))
-    assert rules.permits(world.node(), OVER)
+    assert planned(world, SELECTED).moves[0].under_way
     command.interrupt_after(1)
     command.hand_over(code=130)
-    assert not rules.permits(world.node(), OVER)
+    assert planned(world, SELECTED).moves[0].held == "MovedByCommand"
 
 
 def test_command_does_not_hand_over_a_listed_host(world, command):
     world.infra.patch_now(Ref(OVN_KUBE_CONFIG, "tenant-1", "cluster"), {"spec": {"hosts": LISTED}})
     assert "spec.hosts.takeBack" in command.hand_over(code=3).err
-
-
-def run_session(world, hosts, until=lambda transitions: False):
-    """Run one session of the operator, and return its last transitions."""
-    infra, tenant = observed(world, hosts | {"verification": "Disabled"})
-    mover, seen = session.OperatorMover(rules_of(infra, tenant), OVER, asyncio.Lock()), []
-
-    def report(transitions):
-        seen[:] = transitions
-        if until(transitions):
-            raise StopAsyncIteration
-
-    async def run():
-        access = world.tenant.access
-        async with observer.connect(infra.config, access, world.infra.access) as clusters:
-            await session.run(clusters, hosts["names"], mover, report)
-
-    try:
-        asyncio.run(run())
-    except StopAsyncIteration:
-        assert until(seen)
-    return seen
-
-
-@pytest.fixture
-def connected(world, command, monkeypatch):
-    async def nothing_missing(*_, **__):
-        return []
-
-    command("list", code=0)  # gives both servers their addresses
-    command.max_idle = 1000
-    monkeypatch.setattr(session.permissions, "missing", nothing_missing)
-    return world
-
-
-def test_drained_host_counts_against_the_limit(connected):
-    drained = connected.hosts[1]
-    connected.set_pool("dpu-host", maxUnavailable=3)
-    connected.api.patch("v1/Node", drained, {"spec": {"unschedulable": True}})
-    connected.annotate(drained, {HELD_FOR: "other/cluster dpu-9"})
-    (waiting,) = run_session(connected, SELECTED, lambda found: f"{drained} to return" in "".join(found[0].lines))
-    assert (waiting.is_under_way, connected.cordoned()) == (False, False)
-    run_session(connected, SELECTED | {"maxUnavailable": 2})
-    assert (connected.states()[0], connected.annotations()[MOVED_BY]) == ("HandedOver", OWNER)
-
-
-def test_nothing_is_prepared_before_the_administrators_settings(connected):
-    connected.api.delete(mco.POOL, "dpu-host")
-    before = len(connected.tenant.writes)
-    with pytest.raises(UserError, match=r"dpu-host is missing .* `dpu-operator hosts manifests"):
-        run_session(connected, SELECTED)
-    assert not [ref for _, ref, _ in connected.tenant.writes[before:] if ref.kind == NODE]

@@ -185,6 +185,15 @@ class World(Clusters):
         assert self.apply(self.plan()) == {}
         self.settle()
 
+    def join(self, host, *labels):
+        """Replace a host by one that has booted straight into the configuration of the hosts' pool."""
+        config = mco_rules.target_config(self.api.get(mco.POOL, "dpu-host"))
+        node = workers.as_joined(self.node(host), config, labels)
+        self.remove_nodes(host)
+        for each in self.api.list("v1/Pod", fields=f"spec.nodeName={host}"):
+            self.tenant.remove(ref_of(each))
+        self.tenant.put(node)
+
     def set_release(self, release):
         for ref in [ref for ref in self.tenant.objects if ref.kind == DAEMON_SET]:
             self.tenant.patch_now(ref, {"metadata": {"annotations": {VERSION_ANNOTATION: release}}})
