@@ -38,6 +38,8 @@ FIRST_RECHECK, LONGEST_RECHECK = 1.0, 120.0
 """Seconds until checks that have not passed are repeated. They cost requests for each host, and a forecast."""
 PROOF = dt.timedelta(hours=1)
 """How long a finished host shows that several may follow at once."""
+_POOL_INTERVAL = 30.0
+"""Seconds between the checks of a host that waits for its pool, while no other is under way."""
 _NEVER = dt.datetime.min.replace(tzinfo=dt.UTC)
 _CLOCK_STEP = 60.0
 """The most seconds of a wait for a slot that count towards a host's timeout."""
@@ -54,13 +56,13 @@ class Maintainer:
         self._checked: dict[str, list[CheckLine]] = {}
         self._check_inputs: object = None
         self._recheck_after, self._checked_at = FIRST_RECHECK, _NEVER
-        self.recheck_in: float | None = None
-        """The seconds until checks are due, if any are to be repeated."""
+        self.next_pass_in: float | None = None
+        """The seconds until another pass is due even without a change, if it is."""
 
     @property
     def is_busy(self) -> bool:
-        """Whether hosts are moving, which takes one observation after the other."""
-        return bool(self._detailed)
+        """Whether hosts are under way, which takes one observation after the other."""
+        return any(move.under_way for move in self._detailed)
 
     async def run_pass(self) -> PassResult:
         """Carry out one pass.
@@ -74,16 +76,19 @@ class Maintainer:
         moves = [move for move in found.moves if not _awaits_next_attempt(move, seen, found)]
         await self._keep_transitions([move for move in moves if move.host in seen.pods], seen, found)
         under_way = [move for move in moves if move.under_way]
+        # No error below may keep these hosts from their next step.
+        self._detailed = under_way
         errors = await map_concurrently(partial(self._advance, seen=seen, moves=moves), under_way)
-        findings = PassResult(errors={move.host: error for move, error in zip(under_way, errors, strict=True) if error})
-        findings = replace(findings, unwritten=await self._write(needed))
-        await self._check(seen, found, needed)
-        findings = replace(findings, checks=self._checked)
-        waits = await self._start_one(seen, found, findings, under_way)
+        failed = {move.host: error for move, error in zip(under_way, errors, strict=True) if error}
+        unwritten, waits = await self._write(needed), {}
+        if all(move.host in seen.pods for move in under_way):
+            await self._check(seen, found, needed)
+            waits = await self._start_one(seen, found, PassResult(checks=self._checked, errors=failed))
         if not (self._detailed or self._checked):
             await self._clusters.rest()
         messages = {name: " ".join(each.lines) for (name, _), each in self._transitions.items() if each.lines}
-        return replace(findings, checks={**needed.drift, **self._checked}, messages=messages | waits)
+        checks = {**needed.drift, **self._checked}
+        return PassResult(checks, messages | waits, failed, unwritten=unwritten, settings=found.settings)
 
     async def aclose(self) -> None:
         await map_concurrently(Transition.aclose, self._transitions.values())
@@ -160,11 +165,9 @@ class Maintainer:
         if due and remaining <= 0:
             self._checked_at, self._recheck_after = seen.now, min(2 * self._recheck_after, LONGEST_RECHECK)
             remaining = self._recheck_after
-        self.recheck_in = max(remaining, FIRST_RECHECK) if repeated or due else None
+        self.next_pass_in = max(remaining, FIRST_RECHECK) if repeated or due else None
 
-    async def _start_one(
-        self, seen: Observation, found: Survey, findings: PassResult, under_way: Sequence[Move]
-    ) -> dict[str, str]:
+    async def _start_one(self, seen: Observation, found: Survey, findings: PassResult) -> dict[str, str]:
         """Start a host if one may, and choose those for the next pass. Return what the next hosts wait for."""
         moves = list(map(findings.apply, found.moves))
         decide = partial(schedule.may_start, settings=found.settings, proven_since=seen.now - PROOF)
@@ -184,10 +187,14 @@ class Maintainer:
                     await transition.advance(self._clusters)
             if transition.failure:
                 self._checked[move.host].append(CheckLine("start", CheckResult.FAILED, transition.failure.summary))
-            under_way = [*under_way, move]
-            turns = decide([replace(each, under_way=True) if each is move else each for each in moves], seen.nodes)
+            self._detailed = [*self._detailed, started := replace(move, under_way=True)]
+            turns = decide([started if each is move else each for each in moves], seen.nodes)
             break
-        self._detailed = [*under_way, *(move for move, wait in turns.items() if under_way or wait is None)]
+        following = [move for move, wait in turns.items() if self._detailed or wait is None]
+        self._detailed = [*self._detailed, *following]
+        if following:
+            is_checked = all(move.host in seen.pods for move in following)
+            self.next_pass_in = min(self.next_pass_in or _POOL_INTERVAL, _POOL_INTERVAL) if is_checked else 0.0
         return {move.host: wait.message for move, wait in turns.items() if wait}
 
 

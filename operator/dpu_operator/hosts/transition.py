@@ -18,7 +18,6 @@ from dpu_operator.hosts.plan import hand_over, steps, take_back
 from dpu_operator.hosts.plan.agenda import MESSAGE_LIMIT
 from dpu_operator.hosts.plan.checks import preflight
 from dpu_operator.hosts.plan.checks.placement import Placement, is_accepted, option_for
-from dpu_operator.hosts.plan.names import UNVERIFIED
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import replacements
 from dpu_operator.hosts.plan.schedule import recorded_time
@@ -40,6 +39,7 @@ from dpu_operator.plan.nodes.host_label import (
     MOVED_BY,
     PROGRESS,
     SINCE,
+    UNVERIFIED,
     WARNINGS,
     is_in_transition,
 )

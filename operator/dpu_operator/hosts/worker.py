@@ -86,7 +86,9 @@ class HostsWorker:
             self._run_with(None, infra)
             return agenda.unknown(infra.config, why or "the tenant's kubeconfig can't be used")
         found = survey(infra, tenant)
-        self._run_with(access if found.moves or found.served else None, infra)
+        if not (found.moves or found.served):
+            access, self._findings = None, None
+        self._run_with(access, infra)
         self._pause = len(tenant.nodes) / _NODES_PER_SECOND
         if (inputs := (found, mapped, detect(tenant).version)) != self._inputs:
             self._inputs = inputs
@@ -134,7 +136,7 @@ class HostsWorker:
             self._task.cancel()
 
     def _ended(self, _task: asyncio.Task[None]) -> None:
-        self._task, self._findings = None, None
+        self._task = None
         self._on_change()
 
     async def _run(self, access: Access, infra: InfraCluster) -> None:
@@ -163,15 +165,16 @@ class HostsWorker:
             errors = errors + 1 if failed or found.unwritten else 0
             last, repeats = found, repeats + 1 if found == last else 0
             is_published = errors in range(1, _TOLERATED) or self._publish(found)
-            if hosts.is_busy and not failed:
+            if hosts.is_busy:
                 await asyncio.sleep(rollout.interval(repeats, rollout.LONGEST_INTERVAL))
                 continue
-            retry = rollout.interval(errors, maintainer.LONGEST_RECHECK) if errors else hosts.recheck_in
+            due = (
+                rollout.interval(errors, maintainer.LONGEST_RECHECK) if errors else hosts.next_pass_in,
+                REST_INTERVAL if is_published else MESSAGE_INTERVAL,
+            )
             await asyncio.sleep(max(rollout.FIRST_INTERVAL, self._pause))
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(
-                    self._changed.wait(), retry or REST_INTERVAL if is_published else MESSAGE_INTERVAL
-                )
+                await asyncio.wait_for(self._changed.wait(), min(each for each in due if each is not None))
 
     def _publish(self, found: PassResult) -> bool:
         """Report new findings, and return False if that has to wait."""

@@ -31,6 +31,7 @@ from dpu_operator.plan.nodes.host_label import (
     MOVED_BY,
     PROGRESS,
     SINCE,
+    UNVERIFIED,
     WARNINGS,
 )
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION, GATEWAY_ANNOTATION
@@ -220,7 +221,7 @@ TENANT_NODE_ANNOTATIONS = frozenset(
         symptoms.CHASSIS_ID, symptoms.DPU_HOST_ADDR, symptoms.MGMT_PORT, symptoms.SUBNETS,
         ENCAP_ANNOTATION, GATEWAY_ANNOTATION,
         HELD_FOR, CORDONED_BEFORE, EXCLUDED, DRAINED_SINCE, PROGRESS, EMPTIED_FOR, FAILED_CHECKS, CURRENT_CONFIG,
-        MOVED_BY, EVICTED, SINCE, ATTEMPT, FAILURE, WARNINGS,
+        MOVED_BY, EVICTED, SINCE, ATTEMPT, FAILURE, WARNINGS, UNVERIFIED,
     }
 )  # fmt: skip
 """The annotations of a tenant's Node that the plan reads."""

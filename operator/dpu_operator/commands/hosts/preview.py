@@ -79,7 +79,7 @@ async def _kept_fields(infra: Access, config: Obj) -> AsyncIterator[CheckLine]:
 
 
 def _describe(move: Move) -> str:
-    if move.has_joined:
+    if not (move.reboots or move.held):
         return "It runs without Open vSwitch already, and would get the network of its DPU without a drain or a reboot."
     if move.under_way:
         return move.failure or "It is under way, and will be finished."

@@ -6,6 +6,7 @@ from functools import cached_property
 
 from dpu_operator.hosts.plan.checks.result import POOL_CHECK, CheckGroup, grouped
 from dpu_operator.hosts.plan.schedule import Direction, Move
+from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.survey import Survey
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.fields import condition, map_at, text_at
@@ -38,6 +39,8 @@ class PassResult:
     """Why the tenant can't be read."""
     unwritten: str = ""
     """Why hosts can't be admitted or prepared."""
+    settings: HostsSettings | None = None
+    """Those of the pass. After an edit, its checks hold no host back until they are repeated."""
 
     def apply(self, move: Move) -> Move:
         """Return a move with its message, and held back if a check that concerns only this host has not passed."""
@@ -63,7 +66,8 @@ class Agenda:
 
     @cached_property
     def moves(self) -> list[Move]:
-        return list(map(self.findings.apply, self.survey.moves))
+        is_current = self.findings.settings in (None, self.survey.settings)
+        return [self.findings.apply(move) if is_current or move.under_way else move for move in self.survey.moves]
 
     @cached_property
     def checks(self) -> list[CheckGroup]:

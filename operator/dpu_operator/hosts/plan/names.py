@@ -23,8 +23,6 @@ PREFIX = "openshift.io/"
 """The prefix that the SR-IOV network operator adds to resource names."""
 MANAGEMENT, PODS = "mgmtvf", "podvf"
 """The resource names of the host's own virtual function, and of those for its pods."""
-UNVERIFIED = "dpu.openshift.io/unverified"
-"""On a Node from the start of its hand-over until its verification passes, so that a later command does not skip it."""
 
 POOL_REF = Ref(MACHINE_CONFIG_POOL, None, POOL)
 MACHINE_CONFIG_REF = Ref(MACHINE_CONFIG, None, f"99-{POOL}-no-open-vswitch")

@@ -15,7 +15,6 @@ from dpu_operator.hosts.plan.names import (
     POOL_REF,
     PREFIX,
     SRIOV_CONFIG_REF,
-    UNVERIFIED,
 )
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.ownership import is_ours
@@ -24,7 +23,16 @@ from dpu_operator.model.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, N
 from dpu_operator.model.objects import HOST_LABEL, RESOURCE_ANNOTATION, Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
-from dpu_operator.plan.nodes.host_label import ATTEMPT, EVICTED, FAILURE, MOVED_BY, PROGRESS, SINCE, WARNINGS
+from dpu_operator.plan.nodes.host_label import (
+    ATTEMPT,
+    EVICTED,
+    FAILURE,
+    MOVED_BY,
+    PROGRESS,
+    SINCE,
+    UNVERIFIED,
+    WARNINGS,
+)
 
 KEPT = (
     f"The settings in {SRIOV_CONFIG_REF}, {OFFLOAD_REF} and {NETWORK_REF} stay, because other nodes may depend on them."

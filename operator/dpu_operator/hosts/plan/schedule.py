@@ -5,7 +5,6 @@ import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.hosts.plan.names import UNVERIFIED
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import has_left_own_network
 from dpu_operator.hosts.plan.steps import Wait
@@ -15,7 +14,7 @@ from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import takes_slot
-from dpu_operator.plan.nodes.host_label import FAILURE, PROGRESS, SINCE, HostProgress, is_in_transition
+from dpu_operator.plan.nodes.host_label import FAILURE, PROGRESS, SINCE, UNVERIFIED, HostProgress, is_in_transition
 
 
 class Direction(enum.StrEnum):
@@ -39,6 +38,8 @@ class Move:
     """Whether it has started, or has no network. It is then finished without checks, whatever else happens."""
     has_joined: bool = False
     """Whether it is under way only because it runs without Open vSwitch, and the operator has yet to begin."""
+    reboots: bool = True
+    """False for a host that runs without Open vSwitch already."""
     failure: str = ""
     held: Reason | None = None
     """Why it may not start. Other hosts do not wait for it."""

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from dpu_operator.hosts.model import HostSide
-from dpu_operator.hosts.plan.names import OFFLOAD_REF, UNVERIFIED
+from dpu_operator.hosts.plan.names import OFFLOAD_REF
 from dpu_operator.hosts.plan.tenant_objects import RESOURCE_KEY, management_functions, offload
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import condition, dig, labels_of, list_at, map_at, name_of, text_at
@@ -17,6 +17,7 @@ from dpu_operator.plan.nodes.host_label import (
     EVICTED,
     POOL_LABEL,
     PROGRESS,
+    UNVERIFIED,
     HostProgress,
     as_label,
     dpu_host_label,

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.hosts.plan import virtual_functions
-from dpu_operator.hosts.plan.names import HOSTS_REF, NETWORK_REF, UNVERIFIED
+from dpu_operator.hosts.plan.names import HOSTS_REF, NETWORK_REF
 from dpu_operator.hosts.plan.ownership import without_claim
 from dpu_operator.hosts.plan.state import (
     FULL_OVNKUBE,
@@ -26,7 +26,7 @@ from dpu_operator.model.reasons import Course
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, is_held
 from dpu_operator.plan.maintenance.steps import EXCLUDED, REMEDIATION
-from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, FAILURE, PROGRESS, HostProgress
+from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, FAILURE, PROGRESS, UNVERIFIED, HostProgress
 from dpu_operator.plan.pods import crashes, symptoms
 from dpu_operator.plan.tenant.topology import detect
 

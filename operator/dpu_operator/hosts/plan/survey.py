@@ -4,7 +4,6 @@ It needs only what the operator watches anyway, and nothing from its memory. So 
 changes no result.
 """
 
-import datetime as dt
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
@@ -14,7 +13,7 @@ from dpu_operator.hosts.plan.schedule import Direction, Move, recorded_direction
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import has_own_network, is_handed_over, network_label
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import annotations_of, dig, list_at, map_at, name_of, text_at
+from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import natural
 from dpu_operator.model.reasons import Reason
@@ -28,6 +27,7 @@ from dpu_operator.plan.nodes.host_label import (
     FAILURE,
     MOVED_BY,
     PROGRESS,
+    UNVERIFIED,
     WARNINGS,
     HostProgress,
     hosts_command,
@@ -75,10 +75,15 @@ def survey(infra: InfraCluster, tenant: TenantCluster) -> Survey:
             moves.append(Move(name, direction, under_way=True, failure=_failure(node, direction, settings, infra)))
         elif not (is_listed or settings.selects(node)):
             continue
-        elif has_own_network(node, label) if is_listed else is_handed_over(node, label):
+        # Release 0.2.0 uncordoned a host before its verification.
+        elif (
+            has_own_network(node, label)
+            if is_listed
+            else is_handed_over(node, label) and not (settings.verify and UNVERIFIED in notes)
+        ):
             done[name] = direction
         else:
-            moves.append(_not_started(node, direction, settings, infra.now))
+            moves.append(_not_started(node, direction, settings, infra, label[0]))
             continue
         if is_ours:
             warnings[name] = text_at(notes, WARNINGS).splitlines()
@@ -111,21 +116,23 @@ def _failure(node: Obj, direction: Direction, settings: HostsSettings, infra: In
     return next((text_at(each, "message") for each in failures if wanted.items() <= each.items()), "")
 
 
-def _not_started(node: Obj, direction: Direction, settings: HostsSettings, now: dt.datetime) -> Move:
+def _not_started(node: Obj, direction: Direction, settings: HostsSettings, infra: InfraCluster, label: str) -> Move:
     name, notes, hands_over = name_of(node), annotations_of(node), direction is Direction.HAND_OVER
-    move, mover, since = Move(name, direction), notes.get(MOVED_BY, "A command"), recorded_time(node)
+    move = Move(name, direction, reboots=not (hands_over and is_for_hosts(machine_state(node)[0])))
+    mover, since = notes.get(MOVED_BY, "A command"), recorded_time(node)
     # A command that still runs takes its host again, which renews the time.
-    is_abandoned = MOVED_BY not in notes and (since is None or (now - since).total_seconds() > settings.timeout)
+    is_abandoned = MOVED_BY not in notes and (since is None or (infra.now - since).total_seconds() > settings.timeout)
     if is_in_transition(node) and not (is_abandoned and recorded_direction(node) is direction):
         again = hosts_command(recorded_direction(node).verb, name)
         return move.hold(Reason.MOVED_BY_COMMAND, f"{mover} is moving {name}. If that was interrupted, run {again}.")
-    if hands_over and notes.get(PROGRESS) == HostProgress.TAKEN_BACK and MOVED_BY not in notes:
+    if hands_over and notes.get(PROGRESS) == HostProgress.TAKEN_BACK and mover != infra.owner:
         forget = f"`kubectl annotate node {quoted(name)} {PROGRESS}-`"
-        message = f"A command has taken {name} back. To have it handed over again, run {forget} in the tenant."
+        message = f"{mover} has taken {name} back. To have it handed over again, run {forget} in the tenant."
         return move.hold(Reason.MOVED_BY_COMMAND, message)
     if hands_over and settings.problem:
         return move.hold(Reason.HOSTS_INVALID, settings.problem)
-    if hands_over and is_for_hosts(machine_state(node)[0]):
+    is_in_service = label in labels_of(node) and is_ready(node) and not is_in_transition(node)
+    if not (move.reboots or is_in_service):
         # It has joined in the hosts' pool, or has lost its labels. Without Open vSwitch it has no network.
         return replace(move, under_way=True, has_joined=True)
     # A host that is drained for its DPU may need the take-back, because that DPU never returns.

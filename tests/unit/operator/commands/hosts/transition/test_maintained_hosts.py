@@ -5,10 +5,10 @@ import pytest
 from dpu_operator.hosts.plan import admission
 from dpu_operator.hosts.plan.names import HOSTS_REF, SRIOV_CONFIG_REF
 from dpu_operator.kube.errors import ApiError
-from dpu_operator.model.kinds import DISRUPTION_BUDGET, KUBELET_CONFIG, NODE, SRIOV_POLICY
+from dpu_operator.model.kinds import DISRUPTION_BUDGET, KUBELET_CONFIG, NETWORK_STATE, NODE, SRIOV_POLICY
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.maintenance.cases import HELD_FOR
-from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILURE, MOVED_BY, SINCE, WARNINGS
+from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILURE, MOVED_BY, SINCE, UNVERIFIED, WARNINGS
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.unit.operator.commands.hosts.clusters import obj
@@ -152,6 +152,15 @@ async def test_host_without_a_network_is_finished_despite_drift(world, operator,
     assert world.states() == [OVER, None, None]
 
 
+async def test_error_in_the_checks_of_others_strands_no_host(world, operator):
+    operator.hosts = {"names": ALL}
+    await operator.until(is_rebooting(world))
+    rejected = ApiError(400, "BadRequest", "no")
+    world.tenant.refuse = lambda _, ref: rejected if ref.kind == NETWORK_STATE else None
+    await operator.restart()
+    await operator.until(lambda: world.states()[0] == OVER)
+
+
 async def test_host_keeps_its_network_if_the_preparation_is_lost_during_its_drain(world, operator):
     operator.hosts = {"names": [FIRST]}
     await operator.until(lambda: world.states()[0] == MOVING)
@@ -264,6 +273,15 @@ async def test_host_that_an_earlier_release_left_under_way_is_finished(world, op
     await operator.reaches("HostsMoved")
     world.assert_served()
     assert (operator.verified, world.reboots) == ([FIRST], ["dpu-host"])
+
+
+@pytest.mark.parametrize("reason", ["HostsMoved", "HostMoveFailed"])
+async def test_host_that_0_2_0_left_unverified_is_verified(world, operator, reason):
+    await operator.reaches("HostsMoved", names=[FIRST], verification="Disabled")
+    forget_new_annotations(world, **{MOVED_BY: None, UNVERIFIED: ""})
+    operator.no_traffic = {FIRST} if reason == "HostMoveFailed" else set()
+    await operator.reaches(reason, verification="Enabled")
+    assert (operator.verified, world.cordoned(), world.reboots) == ([FIRST], reason == "HostMoveFailed", ["dpu-host"])
 
 
 async def test_failure_in_the_status_of_0_3_0_moves_to_the_node(world, operator):
