@@ -36,10 +36,12 @@ logger = logging.getLogger(__name__)
 
 FIRST_RECHECK, LONGEST_RECHECK = 1.0, 120.0
 """Seconds until checks that have not passed are repeated. They cost requests for each host, and a forecast."""
+UNCHECKED = "checks"
+"""The name of the one line that a host gets if its checks could not run."""
 PROOF = dt.timedelta(hours=1)
 """How long a finished host shows that several may follow at once."""
-_POOL_INTERVAL = 30.0
-"""Seconds between the checks of a host that waits for its pool, while no other is under way."""
+_SLOW_INTERVAL = 15.0
+"""The most seconds between two passes if hosts only wait for their pool, or have failed and keep trying."""
 _NEVER = dt.datetime.min.replace(tzinfo=dt.UTC)
 _CLOCK_STEP = 60.0
 """The most seconds of a wait for a slot that count towards a host's timeout."""
@@ -61,8 +63,8 @@ class Maintainer:
 
     @property
     def is_busy(self) -> bool:
-        """Whether hosts are under way, which takes one observation after the other."""
-        return any(move.under_way for move in self._detailed)
+        """Whether hosts are making progress, which takes one observation after the other."""
+        return any(move.under_way and not move.failure for move in self._detailed)
 
     async def run_pass(self) -> PassResult:
         """Carry out one pass.
@@ -84,7 +86,10 @@ class Maintainer:
         if all(move.host in seen.pods for move in under_way):
             await self._check(seen, found, needed)
             waits = await self._start_one(seen, found, PassResult(checks=self._checked, errors=failed))
-        if not (self._detailed or self._checked):
+        if self._detailed:
+            is_read = all(move.host in seen.pods for move in self._detailed)
+            self.next_pass_in = min(self.next_pass_in or _SLOW_INTERVAL, _SLOW_INTERVAL) if is_read else 0.0
+        elif not self._checked:
             await self._clusters.rest()
         messages = {name: " ".join(each.lines) for (name, _), each in self._transitions.items() if each.lines}
         checks = {**needed.drift, **self._checked}
@@ -143,10 +148,10 @@ class Maintainer:
             try:
                 with user_errors(api.access, "prepare hosts", which="tenant"):
                     await _write_change(api, change)
-            except ClusterUnreachableError:
-                raise
             except UserError as error:
                 errors.append(f"{change.ref} could not be written. {error.message}")
+                if isinstance(error, ClusterUnreachableError):
+                    break  # each further write could take until its timeout
         return next(iter(errors), "")
 
     async def _check(self, seen: Observation, found: Survey, needed: upkeep.Upkeep) -> None:
@@ -190,11 +195,7 @@ class Maintainer:
             self._detailed = [*self._detailed, started := replace(move, under_way=True)]
             turns = decide([started if each is move else each for each in moves], seen.nodes)
             break
-        following = [move for move, wait in turns.items() if self._detailed or wait is None]
-        self._detailed = [*self._detailed, *following]
-        if following:
-            is_checked = all(move.host in seen.pods for move in following)
-            self.next_pass_in = min(self.next_pass_in or _POOL_INTERVAL, _POOL_INTERVAL) if is_checked else 0.0
+        self._detailed = [*self._detailed, *(move for move, wait in turns.items() if self._detailed or wait is None)]
         return {move.host: wait.message for move, wait in turns.items() if wait}
 
 
@@ -221,15 +222,27 @@ async def run_checks(
     for direction in Direction:
         if not (names := [move.host for move in moves if move.direction is direction and move.host in seen.pods]):
             continue
-        denied, verify = [], direction is Direction.HAND_OVER and bool(found.settings.verify)
-        with user_errors(clusters.tenant.access, "review the operator's access", which="tenant"):
-            if missing := await permissions.missing(account, verify=verify):
-                message = f"The operator's account in the tenant may not {listed(missing)}."
-                denied = [CheckLine("consent", CheckResult.FAILED, f"{message} {drift.apply_manifests(seen.side)}")]
-        moving = [move.host for move in found.moves if move.direction is direction and move.waits]
-        checked = await check_all(clusters, _view(seen, direction), names, found.settings, moving)
-        results |= {each.name: denied + _not_passed(each.checks) for each in checked}
+        try:
+            results |= await _check_direction(clusters, account, found, _view(seen, direction), names)
+        except UserError as error:  # it must not hold back the other direction
+            result = CheckResult.PENDING if isinstance(error, ClusterUnreachableError) else CheckResult.FAILED
+            results |= {
+                name: [CheckLine(UNCHECKED, result, f"The checks can't run. {error.message}")] for name in names
+            }
     return results
+
+
+async def _check_direction(
+    clusters: Observer, account: Cluster, found: Survey, seen: Observation, names: Sequence[str]
+) -> dict[str, list[CheckLine]]:
+    direction, denied = Direction.HAND_OVER if seen.infra else Direction.TAKE_BACK, []
+    with user_errors(account.access, "review the operator's access", which="tenant"):
+        if missing := await permissions.missing(account, verify=bool(seen.infra and found.settings.verify)):
+            message = f"The operator's account in the tenant may not {listed(missing)}."
+            denied = [CheckLine("consent", CheckResult.FAILED, f"{message} {drift.apply_manifests(seen.side)}")]
+    moving = [move.host for move in found.moves if move.direction is direction and move.waits]
+    checked = await check_all(clusters, seen, names, found.settings, moving)
+    return {each.name: denied + _not_passed(each.checks) for each in checked}
 
 
 async def _write_change(api: Cluster, change: NeededChange) -> None:

@@ -328,7 +328,8 @@ class Transition:
             return await self.record(clusters.tenant, {EVICTED: None, FAILURE: None})
         details = {name: f"Pod {pod_name(pod)} is Pending. {steps.pod_status(pod)}" for name, pod in pending.items()}
         self.lines = [Wait(f"{name} to run again", detail).message for name, detail in details.items()]
-        last_return = max(filter(None, map(recorded_time, self._seen.nodes.values())), default=self._seen.now)
+        returns = (recorded_time(node) for node in self._seen.nodes.values() if not is_in_transition(node))
+        last_return = max(filter(None, returns), default=self._seen.now)
         if not others_return and (self._seen.now - last_return).total_seconds() >= REPLACEMENT_TIMEOUT:
             lines = [f"{name} lacks a replica after its eviction. {detail}" for name, detail in details.items()]
             again = "" if self._owner else " and run this again"

@@ -15,13 +15,16 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing
 
+_RELIST_DELAY = 30.0
+"""Seconds. Without it, a proxy that cuts every watch would cause one list after the other."""
+
 
 class WatchedList:
     """The objects of one kind, in one namespace or in all, or only the named one. It must be closed.
 
     The operator's `ListWatch` retries in the background and keeps old objects meanwhile. A command has to report an
     outage instead, so here a watch that ends for any reason makes the next `read` list again, and raise the error.
-    `on_change` is called when an object differs in what `relevant` returns, and when the watch ends.
+    `on_change` is called when an object differs in what `relevant` returns, and soon after the watch has ended.
     """
 
     def __init__(
@@ -88,7 +91,7 @@ class WatchedList:
                     silence.reschedule(asyncio.get_running_loop().time() + SILENCE)
                     if event != "BOOKMARK":
                         self._store(full_name(obj), None if event == "DELETED" else self._keep(obj))
-        self.on_change()
+        asyncio.get_running_loop().call_later(_RELIST_DELAY, self.on_change)
 
     def _store(self, name: str, obj: Obj | None) -> None:
         before = self._objects.get(name)

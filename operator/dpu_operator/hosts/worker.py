@@ -27,6 +27,7 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.user_errors import ClusterUnreachableError
+from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import Obj
@@ -44,8 +45,8 @@ MESSAGE_INTERVAL = 2.0
 """The least seconds between two updates of the hosts' messages, each of which writes the status."""
 _NODES_PER_SECOND = 200
 """Limits how often changes start a pass, so that a large tenant's upgrade costs little."""
-_TOLERATED = 4
-"""Passes for which an error is not reported. It is often a cache that has not seen the last write yet."""
+TOLERATED = 15.0
+"""Seconds for which a failed write is not reported. A webhook may be restarting, or its cache may be behind."""
 
 
 class WorkerContext(Protocol):
@@ -158,13 +159,15 @@ class HostsWorker:
             await asyncio.sleep(maintainer.LONGEST_RECHECK)
 
     async def _loop(self, hosts: Maintainer) -> None:
-        last, repeats, errors = PassResult(), 0, 0
+        last, repeats, errors, good_at = PassResult(), 0, 0, time.monotonic()
         while True:
             self._changed.clear()
             found, failed = await _attempt(hosts.run_pass, last)
             errors = errors + 1 if failed or found.unwritten else 0
             last, repeats = found, repeats + 1 if found == last else 0
-            is_published = errors in range(1, _TOLERATED) or self._publish(found)
+            good_at = good_at if errors > 1 else time.monotonic()
+            is_tolerated = time.monotonic() < good_at + TOLERATED
+            is_published = self._publish(dataclasses.replace(found, unwritten="") if is_tolerated else found)
             if hosts.is_busy:
                 await asyncio.sleep(rollout.interval(repeats, rollout.LONGEST_INTERVAL))
                 continue
@@ -193,7 +196,9 @@ async def _attempt(run_pass: Callable[[], Awaitable[PassResult]], last: PassResu
     try:
         return await run_pass(), False
     except ClusterUnreachableError as error:
-        return dataclasses.replace(last, unread=error.message), True
+        # An outage that lasts shows in the tenant's own condition.
+        outage = [CheckLine("tenant", CheckResult.WARNING, error.message)]
+        return dataclasses.replace(last, checks={**last.checks, "": outage}), True
     except UserError as error:
         return PassResult(unread=f"{error.message} {drift.apply_manifests()}"), True
     except Exception as error:

@@ -58,6 +58,8 @@ async def _check(config: Obj, tenant: Access, infra: Access) -> Agenda:
         checked = await maintainer.run_checks(
             clusters, account, found, maintainer.checked_moves(found, seen, held=True)
         )
+    if unchecked := [e for lines in checked.values() for e in lines if e.name == maintainer.UNCHECKED]:
+        raise UserError(unchecked[0].message, "")
     # What is pending now, such as the admission, would be done by the time that a host starts.
     checks = {host: [e for e in lines if e.result is not CheckResult.PENDING] for host, lines in checked.items()}
     return Agenda(found, PassResult(checks={**needed.drift, **checks, "": [*kept, *needed.drift[""]]}))

@@ -140,7 +140,7 @@ class Agenda:
         yield from ((e.held, f"{e.host}: {e.message}") for e in due if e.held is Reason.HOST_CHECK_FAILED)
         drift = (line for host in self.survey.served for line in findings.checks.get(host, ()))
         yield from ((Reason.HOSTS_DRIFTED, line.message) for line in drift if line.result is CheckResult.FAILED)
-        if any(move.waits for move in self.survey.moves):
+        if settings.paused and self.moves:
             yield Reason.HOSTS_PAUSED, "spec.hosts.paused holds back status.hosts.pending."
         others = " status.hosts.pending lists the others." if len(self.moves) > 1 else ""
         yield from ((move.held, move.message + others) for move in self.moves if move.held)

@@ -10,13 +10,13 @@ from dpu_operator.hosts.plan import layering, machine_config
 from dpu_operator.hosts.plan.names import POOL
 from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Wait
-from dpu_operator.model.fields import dig, labels_of, map_at, name_of, text_at
+from dpu_operator.model.fields import annotations_of, dig, labels_of, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.hosts import failed_verification
 from dpu_operator.plan.maintenance.cases import takes_slot
-from dpu_operator.plan.nodes.host_label import FAILURE, PROGRESS, HostProgress, is_in_transition
+from dpu_operator.plan.nodes.host_label import FAILURE, POOL_LABEL, PROGRESS, HostProgress, is_in_transition
 from dpu_operator.plan.pods import rollout
 
 
@@ -47,9 +47,12 @@ def _is_ours(node: Obj) -> bool:
     return is_in_transition(node) or not pool_state.is_updating(node)
 
 
-def _has_failed_hand_over(node: Obj) -> bool:
-    annotations = map_at(node, "metadata", "annotations")
-    return FAILURE in annotations and annotations.get(PROGRESS) == HostProgress.HANDING_OVER
+def _yields_to_take_backs(node: Obj) -> bool:
+    """Return whether a host has failed, other than in or after the reboot of a take-back, as the next one might too."""
+    annotations = annotations_of(node)
+    return FAILURE in annotations and (
+        annotations.get(PROGRESS) == HostProgress.HANDING_OVER or POOL_LABEL in labels_of(node)
+    )
 
 
 def is_broken(node: Obj) -> bool:
@@ -90,11 +93,11 @@ def competitors(host: HostState, name: str) -> list[Obj]:
     """Return the pool's nodes that can keep the host waiting.
 
     An administrator who has cordoned the host may have cordoned others too, and those would block it indefinitely.
-    A failed hand-over must not keep another host from its own network, which may be the only way to repair it.
+    A failed host must not keep another host from its own network, which may be the only way to repair it.
     """
     nodes = machine_config.members(host, name)
     if name != POOL:
-        nodes = [node for node in nodes if not _has_failed_hand_over(node)]
+        nodes = [node for node in nodes if not _yields_to_take_backs(node)]
     return list(filter(is_transient, nodes)) if host.cordoned_by_administrator else nodes
 
 

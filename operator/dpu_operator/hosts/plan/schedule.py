@@ -5,6 +5,7 @@ import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from dpu_operator.hosts.plan import pool_limit
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.state import has_left_own_network
 from dpu_operator.hosts.plan.steps import Wait
@@ -70,7 +71,8 @@ def may_start(
     """
     found = {}
     for direction in Direction:
-        first = next((move for move in moves if move.direction is direction and move.waits), None)
+        waiting = (move for move in moves if move.direction is direction and move.waits)
+        first = min(waiting, key=lambda move: not _is_urgent(move, nodes.get(move.host, {})), default=None)
         if first and not (settings.paused or is_stopped(moves, direction)):
             found[first] = _wait(first, moves, nodes, settings.max_unavailable, proven_since)
     return found
@@ -79,6 +81,11 @@ def may_start(
 def is_stopped(moves: Sequence[Move], direction: Direction) -> bool:
     """Return whether a failure keeps further hosts from starting. None keeps a host from its own network."""
     return direction is Direction.HAND_OVER and any(move.failure for move in moves if move.direction is direction)
+
+
+def _is_urgent(move: Move, node: Obj) -> bool:
+    """Return whether a take-back is for a host that is down already. Those before it might wait for it forever."""
+    return move.direction is Direction.TAKE_BACK and (takes_slot(node) or pool_limit.is_broken(node))
 
 
 def _wait(

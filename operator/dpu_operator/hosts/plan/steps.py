@@ -133,13 +133,14 @@ def finish(host: HostState, progress: HostProgress, *, keep_taint: bool, annotat
     cleared, labels = [KEEP_CORDON, EMPTIED_FOR, UNVERIFIED, FAILED_CHECKS, FAILURE], {}
     if EXCLUDED in host.annotations and not is_held(host.node):
         cleared, labels = [*cleared, EXCLUDED], {REMEDIATION: None}
-    if _DISABLED_SCALE_DOWN in host.annotations:
-        cleared += [_DISABLED_SCALE_DOWN, NO_SCALE_DOWN]
+    optional = (
+        dict.fromkeys((_DISABLED_SCALE_DOWN, NO_SCALE_DOWN)) if _DISABLED_SCALE_DOWN in host.annotations else None
+    )
     record = {PROGRESS: str(progress)} | dict.fromkeys(cleared) | (annotations or {})
     message = f"Leave {host.name} cordoned, as it was before." if keep_cordon else f"Uncordon {host.name}."
     if not keep_taint:
         message += " Remove its taint."
-    return Action(message, node_patch(host, labels=labels, annotations=record, spec=spec))
+    return Action(message, node_patch(host, labels=labels, annotations=record, spec=spec), optional=optional)
 
 
 def restore_taint(host: HostState) -> Iterator[Action]:

@@ -122,7 +122,9 @@ def _not_started(node: Obj, direction: Direction, settings: HostsSettings, infra
     mover, since = notes.get(MOVED_BY, "A command"), recorded_time(node)
     # A command that still runs takes its host again, which renews the time.
     is_abandoned = MOVED_BY not in notes and (since is None or (infra.now - since).total_seconds() > settings.timeout)
-    if is_in_transition(node) and not (is_abandoned and recorded_direction(node) is direction):
+    if is_in_transition(node):
+        if is_abandoned and recorded_direction(node) is direction:
+            return replace(move, under_way=True)
         again = hosts_command(recorded_direction(node).verb, name)
         return move.hold(Reason.MOVED_BY_COMMAND, f"{mover} is moving {name}. If that was interrupted, run {again}.")
     if hands_over and notes.get(PROGRESS) == HostProgress.TAKEN_BACK and mover != infra.owner:
@@ -131,13 +133,12 @@ def _not_started(node: Obj, direction: Direction, settings: HostsSettings, infra
         return move.hold(Reason.MOVED_BY_COMMAND, message)
     if hands_over and settings.problem:
         return move.hold(Reason.HOSTS_INVALID, settings.problem)
-    is_in_service = label in labels_of(node) and is_ready(node) and not is_in_transition(node)
+    is_in_service = label in labels_of(node) and is_ready(node)
     if not (move.reboots or is_in_service):
         # It has joined in the hosts' pool, or has lost its labels. Without Open vSwitch it has no network.
         return replace(move, under_way=True, has_joined=True)
     # A host that is drained for its DPU may need the take-back, because that DPU never returns.
-    ours = is_in_transition(node) or (not hands_over and notes.get(CORDONED_BEFORE) == "false")
-    if dig(node, "spec", "unschedulable") and not ours:
+    if dig(node, "spec", "unschedulable") and (hands_over or notes.get(CORDONED_BEFORE) != "false"):
         return move.hold(
             Reason.HOST_CORDONED, f"{name} is cordoned. Its {direction.verb} starts when it is uncordoned."
         )

@@ -10,7 +10,7 @@ from dpu_operator.model.kinds import Kind
 from dpu_operator.model.prose import counted
 
 POOL_CHECK = "pool"
-"""The one check whose pending findings are the same for every host, so that no other could go first."""
+"""The one check whose pending findings would hold back the following hosts too, so that a host keeps its turn."""
 
 
 @dataclass(frozen=True, slots=True)

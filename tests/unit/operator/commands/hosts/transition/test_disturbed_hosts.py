@@ -5,9 +5,9 @@ import random
 import pytest
 
 from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
-from dpu_operator.kube.errors import Unreachable
-from dpu_operator.model.kinds import NODE
-from dpu_operator.plan.nodes.host_label import FAILURE, PROGRESS
+from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.model.kinds import NETWORK_STATE, NODE, SRIOV_POLICY
+from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILURE, PROGRESS, SINCE
 from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.transition.operator_rig import BACK, MOVING, OVER, RETURNING
 from tests.unit.operator.commands.hosts.transition.world import SHOP, pod
@@ -29,12 +29,15 @@ class Disturbances:
     def __init__(self, operator, seed):
         self.operator, self.world, self.random = operator, operator.world, random.Random(seed)
         self.cordoned, self.outage, self.writes_left = set(), 0, None
+        self.broken_kind = None
         self.world.tenant.refuse = self._refuse
 
     def _host(self):
         return self.random.choice(self.world.hosts)
 
-    def _refuse(self, verb, _ref):
+    def _refuse(self, verb, ref):
+        if ref.kind == self.broken_kind:
+            return ApiError(500, "InternalError", "failed calling webhook")
         if verb in ("patch", "apply", "evict") and self.writes_left is not None:
             self.writes_left -= 1
         is_cut = self.outage or (self.writes_left is not None and self.writes_left < 0)
@@ -70,6 +73,13 @@ class Disturbances:
     async def cut_off_within_a_pass(self):
         self.writes_left = self.random.randint(0, 2)
 
+    async def break_one_kind(self):
+        self.broken_kind = self.random.choice((None, None, NETWORK_STATE, SRIOV_POLICY))
+
+    async def look_like_0_3_0(self):
+        for host in self.world.hosts:
+            self.world.annotate(host, dict.fromkeys((SINCE, ATTEMPT, FAILURE)))
+
     async def fail_verification(self):
         self.operator.no_traffic ^= {self._host()}
 
@@ -101,6 +111,7 @@ class Disturbances:
 
     async def end_faults_of_hosts(self):
         self.outage, self.writes_left, self.operator.no_traffic = 0, None, set()
+        self.broken_kind = None
         await self.repair_dpus()
 
     async def end_all(self):

@@ -8,7 +8,8 @@ from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, KUBELET_CONFIG, NETWORK_STATE, NODE, SRIOV_POLICY
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.maintenance.cases import HELD_FOR
-from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILURE, MOVED_BY, SINCE, UNVERIFIED, WARNINGS
+from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
+from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILURE, MOVED_BY, PROGRESS, SINCE, UNVERIFIED, WARNINGS
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.unit.operator.commands.hosts.clusters import obj
@@ -222,6 +223,35 @@ async def test_failed_host_holds_back_no_take_back(world, operator, failure):
     assert (world.states(), operator.reason) == ([BACK, MOVING, None], "HostMoveFailed")
 
 
+@exhaustive
+async def test_take_back_that_is_stuck_in_its_drain_holds_back_no_other(world, operator):
+    await operator.reaches("HostsMoved", names=ALL[:2])
+    guard(world, FIRST)
+    operator.hosts |= {"takeBack": ALL[:2], "timeoutSeconds": 60}
+    await operator.until(lambda: world.states()[1] == BACK)
+    assert operator.reason == "HostMoveFailed"
+
+
+@exhaustive
+async def test_host_that_is_drained_for_a_dead_dpu_is_taken_back_first(world, operator):
+    await operator.reaches("HostsMoved", names=ALL[:2])
+    world.spec(SECOND, unschedulable=True)
+    world.annotate(SECOND, {HELD_FOR: "other/cluster dpu-1", CORDONED_BEFORE: "false"})
+    operator.hosts["takeBack"] = ALL[:2]
+    await operator.until(lambda: world.states()[1] == BACK)
+
+
+async def test_failing_webhook_is_reported_and_holds_back_no_take_back(world, operator):
+    await operator.reaches("HostsMoved", names=ALL[:2])
+    lose_everything(world)
+    down = ApiError(500, "InternalError", "failed calling webhook")
+    world.tenant.refuse = lambda verb, ref: down if (verb, ref.kind) == ("apply", SRIOV_POLICY) else None
+    await operator.reaches("HostCheckFailed")
+    assert "failed calling webhook" in operator.condition.message
+    operator.hosts["takeBack"] = [FIRST]
+    await operator.until(lambda: world.states()[0] == BACK)
+
+
 async def test_failed_host_can_be_taken_back(world, operator):
     operator.no_traffic = {FIRST}
     await operator.reaches("HostMoveFailed", names=[FIRST])
@@ -273,6 +303,13 @@ async def test_host_that_an_earlier_release_left_under_way_is_finished(world, op
     await operator.reaches("HostsMoved")
     world.assert_served()
     assert (operator.verified, world.reboots) == ([FIRST], ["dpu-host"])
+
+
+async def test_host_that_a_command_left_in_its_drain_goes_first(world, operator):
+    world.spec(SECOND, unschedulable=True)
+    world.annotate(SECOND, {PROGRESS: MOVING})
+    await operator.reaches("HostsMoved", names=ALL[:2])
+    assert operator.verified == [SECOND, FIRST]
 
 
 @pytest.mark.parametrize("reason", ["HostsMoved", "HostMoveFailed"])

@@ -116,11 +116,20 @@ async def test_watch_wakes_the_resting_worker(world, loop):
     await loop.reaches("HostsDrifted")
 
 
-async def test_rejected_policy_is_reported(world, loop):
+async def test_rejected_policy_is_reported(world, loop, monkeypatch):
+    monkeypatch.setattr(worker, "TOLERATED", 0.0)
     denied = ApiError(400, "BadRequest", "no supported NIC")
     world.tenant.refuse = lambda verb, ref: denied if (verb, ref.kind) == ("apply", SRIOV_POLICY) else None
     await loop.reaches("HostCheckFailed", names=[HOST])
     assert "no supported NIC" in loop.report.condition.message
+
+
+async def test_server_error_is_a_warning_and_stalls_nothing(world, loop):
+    await loop.reaches("HandingOver", names=[HOST])
+    await loop.until(lambda: world.states()[0])
+    world.tenant.refuse = lambda _verb, _ref: ApiError(503, "ServiceUnavailable", "etcd has no leader")
+    await loop.until(lambda: "etcd has no leader" in str(loop.report.status["checks"]))
+    assert loop.standard() == ["Reconciling"]
 
 
 async def test_exceeded_budget_is_reported_and_closes_the_client(world, loop):
