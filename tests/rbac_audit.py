@@ -68,6 +68,8 @@ _UNSEEN_FOR_HOSTS = {
         ": use securitycontextconstraints.security.openshift.io nonroot-v2",
     ),
     "it follows a list of a type that the lab's tenant does not serve": (
+        ": watch machinehealthchecks.machine.openshift.io",
+        ": watch machines.machine.openshift.io",
         ": watch machineosbuilds.machineconfiguration.openshift.io",
         ": watch machineosconfigs.machineconfiguration.openshift.io",
         ": watch nodenetworkconfigurationpolicies.nmstate.io",
