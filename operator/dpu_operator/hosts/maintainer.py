@@ -40,7 +40,7 @@ UNCHECKED = "checks"
 """The name of the one line that a host gets if its checks could not run."""
 PROOF = dt.timedelta(hours=1)
 """How long a finished host shows that several may follow at once."""
-_SLOW_INTERVAL = 15.0
+SLOW_INTERVAL = 15.0
 """The most seconds between two passes if hosts only wait for their pool, or have failed and keep trying."""
 _NEVER = dt.datetime.min.replace(tzinfo=dt.UTC)
 _CLOCK_STEP = 60.0
@@ -88,7 +88,7 @@ class Maintainer:
             waits = await self._start_one(seen, found, PassResult(checks=self._checked, errors=failed))
         if self._detailed:
             is_read = all(move.host in seen.pods for move in self._detailed)
-            self.next_pass_in = min(self.next_pass_in or _SLOW_INTERVAL, _SLOW_INTERVAL) if is_read else 0.0
+            self.next_pass_in = min(self.next_pass_in or SLOW_INTERVAL, SLOW_INTERVAL) if is_read else 0.0
         elif not self._checked:
             await self._clusters.rest()
         messages = {name: " ".join(each.lines) for (name, _), each in self._transitions.items() if each.lines}
@@ -203,7 +203,7 @@ def plan(seen: Observation) -> tuple[Survey, upkeep.Upkeep]:
     """Return where the hosts stand, and what has to be written or reported for them."""
     if seen.infra is None:
         raise TypeError("spec.hosts needs the infra cluster")
-    found = survey(seen.infra, seen.side.tenant)
+    found = survey(seen.infra, seen.side.tenant, seen.dpus)
     return found, upkeep.plan(seen, found)
 
 

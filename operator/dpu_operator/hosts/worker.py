@@ -168,14 +168,14 @@ class HostsWorker:
             good_at = good_at if errors > 1 else time.monotonic()
             is_tolerated = time.monotonic() < good_at + TOLERATED
             is_published = self._publish(dataclasses.replace(found, unwritten="") if is_tolerated else found)
-            if hosts.is_busy:
-                await asyncio.sleep(rollout.interval(repeats, rollout.LONGEST_INTERVAL))
-                continue
-            due = (
-                rollout.interval(errors, maintainer.LONGEST_RECHECK) if errors else hosts.next_pass_in,
-                REST_INTERVAL if is_published else MESSAGE_INTERVAL,
-            )
-            await asyncio.sleep(max(rollout.FIRST_INTERVAL, self._pause))
+            due = [hosts.next_pass_in, REST_INTERVAL if is_published else MESSAGE_INTERVAL]
+            if errors:
+                due[0] = rollout.interval(
+                    errors, maintainer.SLOW_INTERVAL if hosts.is_busy else maintainer.LONGEST_RECHECK
+                )
+            if hosts.is_busy and not failed:
+                due[0] = rollout.interval(repeats, rollout.LONGEST_INTERVAL) - rollout.FIRST_INTERVAL
+            await asyncio.sleep(max(rollout.FIRST_INTERVAL, 0.0 if hosts.is_busy else self._pause))
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._changed.wait(), min(each for each in due if each is not None))
 

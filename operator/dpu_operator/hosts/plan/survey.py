@@ -11,7 +11,7 @@ from dpu_operator.hosts.plan import hand_over
 from dpu_operator.hosts.plan.mapped import serving_dpus
 from dpu_operator.hosts.plan.schedule import Direction, Move, recorded_direction, recorded_time
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.state import has_own_network, is_handed_over, network_label
+from dpu_operator.hosts.plan.state import ServingDpu, has_own_network, is_handed_over, network_label
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
@@ -58,8 +58,8 @@ class Survey:
         return [host for host, direction in self.done.items() if direction is Direction.HAND_OVER]
 
 
-def survey(infra: InfraCluster, tenant: TenantCluster) -> Survey:
-    """Return the hosts that are done, and those that have yet to move."""
+def survey(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, ServingDpu] | None = None) -> Survey:
+    """Return the hosts that are done, and those that have yet to move. Pass each host's DPU if that is known."""
     settings, label = HostsSettings.from_spec(infra.spec), network_label(tenant)
     if left_over := _left_over(infra.config, settings):
         settings = replace(settings, paused=True)
@@ -87,7 +87,10 @@ def survey(infra: InfraCluster, tenant: TenantCluster) -> Survey:
             continue
         if is_ours:
             warnings[name] = text_at(notes, WARNINGS).splitlines()
-    moves = _with_dpus(moves, infra, tenant)
+    if new := {
+        move.host for move in moves if move.direction is Direction.HAND_OVER and (move.waits or move.has_joined)
+    }:
+        moves = _with_dpus(moves, new, serving_dpus(infra, tenant) if dpus is None else dpus)
     for name in (settings.names | settings.take_back) - set(map(name_of, tenant.nodes)):
         direction = Direction.TAKE_BACK if name in settings.take_back else Direction.HAND_OVER
         moves.append(Move(name, direction, held=Reason.HOST_AWAITS_DPU, message=f"The tenant has no node {name}."))
@@ -147,10 +150,8 @@ def _not_started(node: Obj, direction: Direction, settings: HostsSettings, infra
     return move
 
 
-def _with_dpus(moves: list[Move], infra: InfraCluster, tenant: TenantCluster) -> list[Move]:
-    """Hold each host back until its DPU is ready. It may be selected long before its card is installed."""
-    new = {move.host for move in moves if move.direction is Direction.HAND_OVER and (move.waits or move.has_joined)}
-    dpus = serving_dpus(infra, tenant) if new else {}
+def _with_dpus(moves: list[Move], new: set[str], dpus: Mapping[str, ServingDpu]) -> list[Move]:
+    """Hold each `new` host back until its DPU is ready. It may be selected long before its card is installed."""
     problems = {host: f"No DPU is mapped to {host}." for host in new - dpus.keys()}
     problems |= {host: each.message for host in new & dpus.keys() if (each := hand_over.dpu_problem(dpus[host]))}
     return [move.hold(Reason.HOST_AWAITS_DPU, problems[move.host]) if move.host in problems else move for move in moves]
