@@ -176,8 +176,10 @@ class HostsWorker:
             if hosts.is_busy and not failed:
                 due[0] = rollout.interval(repeats, rollout.LONGEST_INTERVAL) - rollout.FIRST_INTERVAL
             await asyncio.sleep(max(rollout.FIRST_INTERVAL, 0.0 if hosts.is_busy else self._pause))
+            # Python 3.11's `wait_for` would lose a cancellation that arrives together with a change.
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._changed.wait(), min(each for each in due if each is not None))
+                async with asyncio.timeout(min(each for each in due if each is not None)):
+                    await self._changed.wait()
 
     def _publish(self, found: PassResult) -> bool:
         """Report new findings, and return False if that has to wait."""
