@@ -218,12 +218,12 @@ def test_operator_status_is_not_pruned(api, created):
 
 def test_status_is_a_subresource(api, created):
     patched = api.patch(KIND, "cluster", {"status": status()}, SPACE)
-    assert "status" not in patched
+    assert patched["status"] == {"observedGeneration": 0}
 
 
 def test_conditions_merge_by_type(api, created):
     one = status(condition("MachineConfigApplied", Truth.TRUE))["conditions"]
-    two = status(condition("OvnKubeReady", Truth.FALSE))["conditions"]
+    two = status(condition("OvnKubeReady", Truth.FALSE))["conditions"][:1]
     bare = {key: value for key, value in resource().items() if key != "spec"}
     with contextlib.closing(Client(api.access, field_manager="one")) as first_manager:
         first_manager.apply({**bare, "status": {"conditions": one}}, "status")

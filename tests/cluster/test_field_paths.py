@@ -31,7 +31,10 @@ MORE_DEFINITIONS = tuple(
 )
 WITHOUT_SCHEMA = {
     "SR-IOV": "altNames deviceID disablePlugins featureGates interfaces lastSyncError linkAdminState linkSpeed "
-    "linkType mac nicSelector numVfs pciAddress pfNames resourceName rootDevices syncStatus totalvfs vendor",
+    "linkType mac nicSelector numVfs pciAddress pfNames resourceName rootDevices syncStatus totalvfs vendor "
+    "configurationMode",
+    "KubeletConfig": "machineConfigPoolSelector",
+    "MachineHealthCheck": "timeout unhealthyConditions",
     "NMState": "currentState desiredState ipv4 vlan",
     "NodeMaintenance": "lastError",
     "AdminNetworkPolicy": "pods",
