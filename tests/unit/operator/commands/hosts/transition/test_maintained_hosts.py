@@ -380,7 +380,7 @@ async def test_drift_is_reported_while_no_host_moves(world, operator):
 
 
 @exhaustive
-async def test_upgrade_to_4_23_gets_the_list_of_hosts_and_asks_for_the_policies(world, operator):
+async def test_upgrade_to_4_23_adds_the_list_of_hosts_and_reports_missing_policies(world, operator):
     await operator.reaches("HostsMoved", names=[FIRST])
     world.set_release("4.23.1")
     await operator.read_tenant()
