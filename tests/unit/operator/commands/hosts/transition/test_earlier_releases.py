@@ -110,7 +110,7 @@ def test_take_back_removes_the_mask_and_the_dpus_id(served_with_mask, command, d
     out = command.take_back().out
     world.assert_own_network()
     assert world.reboots == ["dpu-host", "dpu-host", "worker"]
-    assert "Its chassis ID has changed. Only if other nodes do not reach" in out
+    assert f"The chassis ID of {HOST} has changed. Only if other nodes do not reach" in out
     assert f"chassis-del {workers.system_id(DPU)}`" in out
 
 
