@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import datetime as dt
 import json
 import socket
 
@@ -49,6 +50,19 @@ async def test_apply_is_server_side_with_our_field_manager(server, cluster):
     assert request.headers["authorization"] == f"Bearer {TOKEN}"
     assert request.headers["user-agent"] == "dpu-network-operator"
     assert json.loads(request.body) == obj
+
+
+async def test_time_is_the_servers(server, cluster):
+    server.on_other.append(responding(200, {}, Date="Wed, 20 May 2020 12:00:00 GMT"))
+    await cluster.apply(HERE, {})
+    assert f"{cluster.now():%Y-%m-%d %H:%M %Z}" == "2020-05-20 12:00 UTC"
+
+
+@pytest.mark.parametrize("date", ["", "soon", "Fri, 31 Dec 9999 23:59:59 GMT", "Wed, 20 May 2020 12:00:00 -0000"])
+async def test_time_is_local_without_a_valid_date(server, cluster, date):
+    server.on_other.append(responding(200, {}, Date=date))
+    await cluster.apply(HERE, {})
+    assert dt.datetime.now(dt.UTC) - cluster.now() < dt.timedelta(minutes=1)
 
 
 async def test_apply_without_force_reports_conflicts(server, cluster):

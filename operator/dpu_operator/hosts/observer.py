@@ -5,7 +5,6 @@ rollout. Each observation then costs a few small requests, and two more for each
 """
 
 import dataclasses
-import datetime as dt
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, aclosing
@@ -172,7 +171,7 @@ class Observer:
         infra = await self._infra.read() if self._infra else None
         if infra is not None:
             snapshot.require_tenant(side.tenant, infra)
-        now, detailed = infra.now if infra else dt.datetime.now(dt.UTC), dict(zip(present, pods, strict=True))
+        now, detailed = infra.now if infra else self.tenant.now(), dict(zip(present, pods, strict=True))
         return Observation(side, nodes, detailed, dict(self._rendered), infra, now, self._by_operator)
 
     async def readiness(self, host: HostState, dpu: ServingDpu, inventory: Inventory) -> tuple[ServingDpu, Readiness]:
@@ -251,5 +250,4 @@ class _AdministratorsInfra:
         meta = {**meta, "uid": text_at(live, "metadata", "uid")}
         spec = self._config["spec"] | ({} if self._preview else {"hosts": map_at(live, "spec", "hosts")})
         config = {**self._config, "metadata": meta, "spec": spec, "status": map_at(live, "status")}
-        now = dt.datetime.now(dt.UTC)
-        return clusters.infra_cluster(source, config, others=(), delivery=snapshot.delivery(source), now=now)
+        return clusters.infra_cluster(source, config, others=(), delivery=snapshot.delivery(source), now=api.now())

@@ -6,7 +6,6 @@ operator, a command has to end: after any failure it starts no further host, and
 
 import asyncio
 import dataclasses
-import datetime as dt
 import enum
 import time
 from collections.abc import Callable, Sequence
@@ -46,7 +45,7 @@ class Rollout:
         # A host that has moved but is not finished goes first: whatever is wrong with it may happen to the others too.
         self.transitions = sorted(transitions, key=lambda each: each.changes_host)
         self.first_failure = next((each.failure for each in self.transitions if each.failure), None)
-        self._settings, self._began = settings, dt.datetime.now(dt.UTC)
+        self._settings, self._began = settings, seen.now
         self._direction = Direction.HAND_OVER if seen.infra else Direction.TAKE_BACK
         self._statuses = dict.fromkeys(transitions, Status.NOT_STARTED)
         self._deadlines: dict[Transition, float] = {}

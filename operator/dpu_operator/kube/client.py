@@ -6,6 +6,7 @@ commands, see `retries`.
 """
 
 import asyncio
+import datetime as dt
 import json
 import weakref
 from collections.abc import Awaitable, Callable
@@ -34,6 +35,7 @@ from dpu_operator.kube.responses import (
     without_managed_fields,
 )
 from dpu_operator.kube.retries import send_logged_in, send_with_retries
+from dpu_operator.kube.server_clock import ServerClock
 from dpu_operator.kube.token import BearerToken
 from dpu_operator.kube.transport import HTTP_ERRORS, Transport, describe_error, read_body
 from dpu_operator.model.fields import list_at, text_at
@@ -94,6 +96,7 @@ class Cluster:
         self.connect_timeout = min(5.0, request_timeout / 2) if connect_timeout is None else connect_timeout
         self._transport = Transport(access)
         self._token = BearerToken(access)
+        self._clock = ServerClock()
         self._closed = False
         self._watched: weakref.WeakSet[aiohttp.ClientResponse] = weakref.WeakSet()
         self._timeout = aiohttp.ClientTimeout(total=request_timeout, connect=self.connect_timeout)
@@ -107,6 +110,10 @@ class Cluster:
 
     def __repr__(self) -> str:
         return f"Cluster({self.access!r})"
+
+    def now(self) -> dt.datetime:
+        """Return the time on the API server. Before its first response, that is the local time."""
+        return self._clock.now()
 
     async def close(self) -> None:
         """Close all connections. Open watches and all later requests fail."""
@@ -427,6 +434,7 @@ class Cluster:
             proxy=self.access.proxy_url or None,
             server_hostname=self.access.tls_server_name or None,
         )
+        self._clock.note(response.headers.get("Date", ""))
         return response, headers.get("Authorization", "")
 
     def _headers(self) -> CIMultiDict[str]:

@@ -79,9 +79,9 @@ async def _list_all(cluster: Cluster, *requested: Ref, at_once: int = AT_ONCE) -
     return defaultdict(Listing, zip(requested, listings, strict=True))
 
 
-async def infra_cluster(cluster: Cluster, config: Obj, *, now: dt.datetime) -> InfraCluster:
+async def infra_cluster(cluster: Cluster, config: Obj) -> InfraCluster:
     """Read the infra cluster's objects that determine the prerequisites and what the DPUs already run."""
-    return await infra_of_resource(cluster, await cluster_wide(cluster), config, now=now)
+    return await infra_of_resource(cluster, await cluster_wide(cluster), config, now=cluster.now())
 
 
 async def cluster_wide(cluster: Cluster) -> Source:
@@ -136,10 +136,10 @@ def _with_live_state(config: Obj, configs: Sequence[Obj], now: dt.datetime) -> t
     return {**{k: v for k, v in config.items() if k != "status"}, "metadata": meta, **status}, tuple(there.values())
 
 
-async def installed(cluster: Cluster, config: Obj, *, now: dt.datetime) -> Installed:
+async def installed(cluster: Cluster, config: Obj) -> Installed:
     """Read the state of the operator's installation, and validate a resource that may not exist yet."""
     lease = await seen(cluster, PLACE)
-    process = holder(lease.object, now)
+    process = holder(lease.object, cluster.now())
     namespace = process.namespace if process and process.namespace else OPERATOR
     user, space = f"system:serviceaccount:{namespace}:{OPERATOR}", config["metadata"]["namespace"]
     may_not_read = await _denied_resources(cluster, user, "list", *(Ref(kind, space, "") for kind in WRITTEN_KINDS))

@@ -6,6 +6,7 @@ increases the resourceVersion only if it changes something.
 """
 
 import asyncio
+import datetime as dt
 import pickle
 from collections.abc import Callable
 from types import SimpleNamespace
@@ -50,6 +51,7 @@ class ApiServer:
         self.gate = None
         self.read_gate = None
         self.closed = False
+        self.now = lambda: dt.datetime.now(dt.UTC)
         self._applied = {}
         self._version = 1000
         self._uids = 0
@@ -62,7 +64,7 @@ class ApiServer:
         """Return a server with the same objects. Sharing them is safe: they are replaced, never mutated."""
         other = ApiServer(host=self.access.host)
         other.objects, other._applied = dict(self.objects), dict(self._applied)
-        other._version, other._uids = self._version, self._uids
+        other._version, other._uids, other.now = self._version, self._uids, self.now
         return other
 
     # Methods that tests use to change and inspect the cluster

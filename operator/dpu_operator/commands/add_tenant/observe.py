@@ -1,7 +1,6 @@
 """Reads what `add-tenant` needs from both clusters."""
 
 import dataclasses
-import datetime as dt
 from collections.abc import Iterable
 
 from dpu_operator.commands.add_tenant import kubeconfigs
@@ -29,11 +28,11 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
         UserError: a cluster is unreachable or rejects a request, or the tenant is not the resource's.
 
     """
-    now, namespace = dt.datetime.now(dt.UTC), config["metadata"]["namespace"]
+    namespace = config["metadata"]["namespace"]
     resource = Ref(OVN_KUBE_CONFIG, namespace, config["metadata"]["name"])
     with user_errors(infra.access, INFRA_PERMISSIONS):
-        found = await snapshot.infra_cluster(infra, config, now=now)
-        installed = await snapshot.installed(infra, config, now=now)
+        found = await snapshot.infra_cluster(infra, config)
+        installed = await snapshot.installed(infra, config)
         live = await existing(infra, [resource])
     with user_errors(tenant.access, TENANT_PERMISSIONS, which="tenant"):
         seen = await snapshot.tenant_cluster(tenant, namespace=config["spec"]["tenantNamespace"], card_macs=True)

@@ -48,9 +48,8 @@ class ReadPermission:
 def main(kubeconfig: str, options: CheckOptions) -> int:
     """Run the command. Return 3 if the credential has expired, or a required object or permission is missing."""
     access = vet(_read(kubeconfig))
-    now = dt.datetime.now(dt.UTC)
     tried = asyncio.run(check_credential(access, options.tenant_namespace))
-    lines, everything = tried.lines, tried.everything
+    lines, everything, now = tried.lines, tried.everything, tried.now
     bad = [] if tried.for_dpus else [line for line in lines if line.bad]
     expired = access.expires is not None and access.expires <= now
     if options.output == "json":
@@ -101,6 +100,8 @@ class CredentialCheck:
     """Whether it has cluster-admin permissions."""
     for_dpus: bool
     """Whether it is meant for the DPUs, and has none of the permissions that the operator needs."""
+    now: dt.datetime
+    """The time on the API server, which decides whether the credential has expired."""
 
 
 async def check_credential(access: Access, namespace: str) -> CredentialCheck:
@@ -122,11 +123,12 @@ async def check_credential(access: Access, namespace: str) -> CredentialCheck:
         wanted += [(Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, ""), "by MAC address", VERBS)]
         lines = await map_concurrently(lambda each: _line(cluster, *each), wanted)
         useless = all(line.missing for line in lines if line.needed == "always")
-        return CredentialCheck(version, lines, everything, for_dpus=useless and await is_for_dpus(cluster))
+        for_dpus = useless and await is_for_dpus(cluster)
+        return CredentialCheck(version, lines, everything, for_dpus=for_dpus, now=cluster.now())
     except ApiError as error:
         if error.status == 401:
-            over = access.expires is not None and access.expires <= dt.datetime.now(dt.UTC)
-            why = f": the {access.what} {describe_expiry(access, dt.datetime.now(dt.UTC))}" if over else ""
+            over = access.expires is not None and access.expires <= cluster.now()
+            why = f": the {access.what} {describe_expiry(access, cluster.now())}" if over else ""
             raise UserError(
                 f"The tenant's API server rejects this credential (HTTP 401){why}.", "Create a new kubeconfig."
             ) from None

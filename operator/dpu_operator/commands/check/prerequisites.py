@@ -2,7 +2,6 @@
 
 import asyncio
 import dataclasses
-import datetime as dt
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -64,11 +63,10 @@ async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> 
     Raises:
         UserError: the infra cluster does not respond.
     """
-    now = dt.datetime.now(dt.UTC)
     with user_errors(access, "list nodes and ovnkubeconfigs"):
         async with Cluster(access) as cluster:
-            infra = await snapshot.infra_cluster(cluster, config, now=now)
-            installed = await snapshot.installed(cluster, config, now=now)
+            infra = await snapshot.infra_cluster(cluster, config)
+            installed = await snapshot.installed(cluster, config)
             infra = dataclasses.replace(infra, images=installed.images)
             lines = prerequisites.infra_lines(infra, installed)
             into, of_dpus = await _kubeconfigs(cluster, config)
@@ -76,7 +74,7 @@ async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> 
             if upgrade_to:
                 sources = await registry_sources(cluster, infra.delivery, reader="this account")
                 upgrade = _Upgrade(upgrade_to, sources)
-    return [*_operator_status(infra), *lines, *await _tenant(infra, into, of_dpus, now, upgrade)]
+    return [*_operator_status(infra), *lines, *await _tenant(infra, into, of_dpus, upgrade)]
 
 
 def _operator_status(infra: InfraCluster) -> list[CheckLine]:
@@ -124,7 +122,6 @@ async def _tenant(
     infra: InfraCluster,
     access: Access | CheckLine,
     of_dpus: Reading | None,
-    now: dt.datetime,
     upgrade: _Upgrade | None,
 ) -> list[CheckLine]:
     rest = unchecked_lines(infra, upgrade.release if upgrade else None)[1:]
@@ -151,6 +148,7 @@ async def _tenant(
         ]
     if problem := tenant.credential.problem:
         return [tenant_line("kubeconfig", CheckResult.MISSING, f"{problem} {tenant.credential.hint}"), *rest]
+    now = tried.now
     expired = access.expires is not None and access.expires <= now
     accepted = f"{access.host} responds ({tried.version}), and the {access.what} {check.describe_expiry(access, now)}."
     lacking = " ".join(check.problems(tried.lines, "spec.tenantNamespace"))

@@ -1,7 +1,6 @@
 """`dpu-operator delete-all`: deletes every OVNKubeConfig while the operator is still running and can clean up."""
 
 import asyncio
-import datetime as dt
 from collections.abc import Sequence
 
 from dpu_operator.commands.common.access import infra_access
@@ -90,7 +89,7 @@ async def _find_leader(cluster: Cluster) -> tuple[Process | None, bool]:
         if error.status not in {403, 404}:
             raise
         return None, error.status == 404
-    return snapshot.holder(lease, dt.datetime.now(dt.UTC)), True
+    return snapshot.holder(lease, cluster.now()), True
 
 
 async def _list_configs(cluster: Cluster) -> list[Obj]:

@@ -73,20 +73,19 @@ class _Known:
 
 
 async def _gather(options: GatherOptions) -> int:
-    now = dt.datetime.now(dt.UTC)
-    place = Path(options.dest or f"dpu-gather-{now:%Y%m%d-%H%M%S}")
+    place = Path(options.dest or f"dpu-gather-{dt.datetime.now(dt.UTC):%Y%m%d-%H%M%S}")
     check_unused(place)
     access = infra_access(options)
     async with Cluster(access, request_timeout=REQUEST_TIMEOUT) as cluster:
         with user_errors(access, "read the whole cluster"):
-            known = await _read(cluster, options.tenant or "", now)
+            known = await _read(cluster, options.tenant or "")
         if options.names_tenant:
             await _read_hosts(known, tenant_access(options))
         chosen, left_out = _chosen(known.dpus, options.dpu, options.max_dpus)
         redaction = _redaction(known, hide=options.hide_names)
         with destination(place) as to:
-            _write_objects(to, known, redaction)
-            listener = outputs.OutputReader(cluster, _log_limits(options, now))
+            _write_objects(to, known, redaction, cluster.now())
+            listener = outputs.OutputReader(cluster, _log_limits(options, known.began))
             await _write_outputs(to, listener, known, redaction, chosen)
             _write_summary(to, known, redaction, left_out, hidden=options.hide_names)
     for group in grouped(known.missing):
@@ -104,7 +103,7 @@ def _log_limits(options: GatherOptions, now: dt.datetime) -> OutputLimits:
     return OutputLimits(since=since.astimezone(dt.UTC).strftime(_TIME) if since else "", limit=options.log_mib << 20)
 
 
-async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
+async def _read(cluster: Cluster, tenant: str) -> _Known:
     """Read the objects of all clusters, and evaluate the health of the DPUs.
 
     Raises:
@@ -114,11 +113,11 @@ async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
     console.warn("reading the infra cluster")
     missing = []
     try:
-        both: Sequence[fleet.Both] = await fleet.observe(cluster, tenant=tenant, now=now)
+        both: Sequence[fleet.Both] = await fleet.observe(cluster, tenant=tenant)
     except ApiError as error:  # other resources may still be readable
         both = ()
         missing.append(Missing(f"infra: the health of the DPUs: {error}."))
-    configs = [infra.config for infra, _ in both]
+    now, configs = cluster.now(), [infra.config for infra, _ in both]
     lease = await seen(cluster, PLACE)
     holder = text_at(lease.object, "spec", "holderIdentity")
     operator = (Process.named(holder).namespace if holder else "") or OPERATOR
@@ -200,7 +199,7 @@ def _redaction(known: _Known, *, hide: bool) -> Redaction:
     return Redaction(key, found, hidden_names.HiddenNames(key, names, hidden_names.node_macs(nodes)).text)
 
 
-def _write_objects(to: Destination, known: _Known, redaction: Redaction) -> None:
+def _write_objects(to: Destination, known: _Known, redaction: Redaction, now: dt.datetime) -> None:
     roots = {"infra": known.infra}
     roots |= {layout.join("tenants", name.replace("/", ".")): each for name, each in known.tenants.items()}
     for root, cluster in roots.items():
@@ -208,7 +207,7 @@ def _write_objects(to: Destination, known: _Known, redaction: Redaction) -> None
         for path, content in layout.files(map(layout.slim, cluster.objects.values())).items():
             to.write(layout.redact(f"{root}/{path}", redaction.text), as_yaml(redaction.data(content)))
         to.write(f"{root}/version", f"dpu-network-operator\n{__version__}\n{printable(cluster.version)}\n")
-        times = (known.began, dt.datetime.now(dt.UTC))
+        times = (known.began, now)
         to.write(f"{root}/timestamp", "".join(f"{time:%Y-%m-%d %H:%M:%S} +0000 UTC\n" for time in times))
 
 

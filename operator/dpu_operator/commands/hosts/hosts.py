@@ -1,7 +1,6 @@
 """`dpu-operator hosts prepare`: applies or prints the objects that a tenant needs for the hosts of its DPUs."""
 
 import asyncio
-import datetime as dt
 from collections.abc import Iterable, Sequence
 
 from dpu_operator.commands.common import resource
@@ -77,7 +76,7 @@ async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[Inf
     """
     with user_errors(infra, "list nodes and ovnkubeconfigs"):
         async with Cluster(infra) as cluster:
-            found = await snapshot.infra_cluster(cluster, config, now=dt.datetime.now(dt.UTC))
+            found = await snapshot.infra_cluster(cluster, config)
     with user_errors(tenant, "read the whole cluster", which="tenant"):
         async with Cluster(tenant) as cluster:
             side = await observed.read_tenant(cluster, namespace=config["spec"]["tenantNamespace"])

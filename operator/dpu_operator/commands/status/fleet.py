@@ -32,14 +32,13 @@ Both = tuple[InfraCluster, TenantCluster]
 
 
 async def observe(
-    cluster: Cluster, *, tenant: str = "", now: dt.datetime, progress: Callable[[Sequence[str]], None] = lambda _: None
+    cluster: Cluster, *, tenant: str = "", progress: Callable[[Sequence[str]], None] = lambda _: None
 ) -> list[Both]:
     """Return a snapshot of both clusters for each OVNKubeConfig, by name. An unreachable tenant is part of the result.
 
     Args:
         cluster: the infra API server.
         tenant: selects the resources of one namespace, or one resource as `<namespace>/<name>`.
-        now: the time of the snapshot.
         progress: called with the resources that are still being read.
 
     Raises:
@@ -48,6 +47,7 @@ async def observe(
 
     """
     shared = await snapshot.cluster_wide(cluster)
+    now = cluster.now()
     for kind in (OVN_KUBE_CONFIG, NODE):
         if shared[Ref(kind, None, "")].visibility is not Visibility.PRESENT:
             await cluster.list(kind, limit=1)  # raises the API server's own error

@@ -1,7 +1,6 @@
 """`dpu-operator status`: prints one line for each DPU, with its health."""
 
 import asyncio
-import datetime as dt
 import gc
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -69,7 +68,7 @@ async def read_tenants(cluster: Cluster, tenant: str = "") -> list[TenantStatus]
     console.progress("Reading the infra cluster …")
     try:
         with user_errors(cluster.access, "list nodes and ovnkubeconfigs"):
-            found = await fleet.observe(cluster, tenant=tenant, now=dt.datetime.now(dt.UTC), progress=progress)
+            found = await fleet.observe(cluster, tenant=tenant, progress=progress)
     finally:
         console.progress("")
     return [observe(*both) for both in found]

@@ -1,7 +1,6 @@
 """The entry point of `dpu-operator verify`."""
 
 import asyncio
-import datetime as dt
 import signal
 import sys
 
@@ -67,7 +66,7 @@ async def _read_clusters(
     infra_client: Cluster, tenant_client: Cluster, config: Obj, options: VerifyOptions
 ) -> Verifier:
     with user_errors(infra_client.access, "list nodes and ovnkubeconfigs"):
-        infra = await snapshot.infra_cluster(infra_client, config, now=dt.datetime.now(dt.UTC))
+        infra = await snapshot.infra_cluster(infra_client, config)
     with user_errors(tenant_client.access, PERMISSIONS, which="tenant"):
         namespace = config["spec"]["tenantNamespace"]
         tenant = await snapshot.tenant_cluster(tenant_client, namespace=namespace, card_macs=True)

@@ -36,7 +36,7 @@ async def temporary_namespace(tenant: Cluster, layout: Participants) -> AsyncIte
 
 
 async def _delete_abandoned(tenant: Cluster) -> None:
-    limit = dt.datetime.now(dt.UTC) - dt.timedelta(seconds=plan.LIFETIME)
+    limit = tenant.now() - dt.timedelta(seconds=plan.LIFETIME)
     for each in (await tenant.list(NAMESPACE, label_selector=plan.LABEL))[0]:
         if name_of(each).startswith(plan.NAMESPACE_PREFIX) and (parse_time(creation_time(each)) or limit) < limit:
             await _delete(tenant, name_of(each))

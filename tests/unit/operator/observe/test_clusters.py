@@ -9,7 +9,7 @@ from dpu_operator.observe import snapshot
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import card_report, opened, tenant_objects
-from tests.unit.operator.worlds import AGENT, NOW, TENANT_NAMESPACE, example_config, example_infra, foreign
+from tests.unit.operator.worlds import AGENT, TENANT_NAMESPACE, example_config, example_infra, foreign
 
 WEBHOOK = {
     "apiVersion": VALIDATING_WEBHOOK.api_version,
@@ -52,7 +52,7 @@ async def test_infra_is_the_same_by_watches_and_from_a_folder(monkeypatch):
 
 
 async def test_unrequested_objects_are_unseen():
-    infra = await snapshot.infra_cluster(ApiServer(example_infra()), example_config(), now=NOW)
+    infra = await snapshot.infra_cluster(ApiServer(example_infra()), example_config())
     assert infra.pool.object is not None
     assert infra.env_overrides.visibility is Visibility.ABSENT
     assert infra.disruption_policy.visibility is infra.pods_visibility is Visibility.UNSEEN

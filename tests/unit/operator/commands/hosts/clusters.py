@@ -19,7 +19,7 @@ from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref, ref_of
 from dpu_operator.observe import snapshot
 from tests.unit.operator.commands.hosts.sriov_webhook import objection
 from tests.unit.operator.server import ApiServer
-from tests.unit.operator.worlds import EXAMPLES, NOW, TENANT_NAMESPACE, example_config
+from tests.unit.operator.worlds import EXAMPLES, TENANT_NAMESPACE, example_config
 
 HOSTS = ("dpu-host-0", "dpu-host-1", "dpu-host-2")
 HOST_LABEL = "network.operator.openshift.io/dpu-host"
@@ -94,7 +94,7 @@ class Clusters:
     def observe(self):
         async def both():
             return (
-                await snapshot.infra_cluster(self.infra, example_config(), now=NOW),
+                await snapshot.infra_cluster(self.infra, example_config()),
                 await hosts.read_tenant(self.tenant, namespace=TENANT_NAMESPACE),
             )
 

@@ -17,13 +17,14 @@ from tests.unit.operator.stage import kubeconfig, kubeconfig_secret
 
 def read_by_commands(infra, tenant):
     """Return what `status`, `explain` and `gather` make of both clusters, and the snapshot of `check`."""
-    server = _infra_server(infra)
+    server, of_tenant = _infra_server(infra), _tenant_server(tenant)
+    server.now = of_tenant.now = lambda: infra.now
 
     async def read():
-        (both,) = await fleet.observe(server, now=infra.now)
-        return observe(*both), await snapshot.infra_cluster(server, infra.config, now=infra.now)
+        (both,) = await fleet.observe(server)
+        return observe(*both), await snapshot.infra_cluster(server, infra.config)
 
-    with mock.patch.object(fleet, "Cluster", return_value=_tenant_server(tenant)):
+    with mock.patch.object(fleet, "Cluster", return_value=of_tenant):
         return asyncio.run(read())
 
 

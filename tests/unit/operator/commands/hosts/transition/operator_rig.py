@@ -52,7 +52,9 @@ class Operator:
         config = example_config()
         config["metadata"] |= {"uid": "uid-config", "generation": 1}
         config["spec"] |= {} if self.hosts is None else {"hosts": self.hosts}
-        found = await snapshot.infra_cluster(self.world.infra.clone(), config, now=self.now)
+        server = self.world.infra.clone()
+        server.now = lambda: self.now
+        found = await snapshot.infra_cluster(server, config)
         config = found.config | {"metadata": config["metadata"], "status": {"hosts": self.status}}
         return dataclasses.replace(found, config=config, pods=tuple(self.world.infra_api.list("v1/Pod")))
 
