@@ -39,6 +39,8 @@ BOOT_TIME = PREFIX + "boot-time"
 """When the DPU booted. Like `TIME`, this uses the DPU's own clock."""
 SERVES = PREFIX + "serves"
 """`true` if the DPU can serve its host's network. A DPU that serves it without offload is not Ready."""
+CUTS_HOST_OFF = PREFIX + "cuts-host-off"
+"""`true` if a fault is known to keep the host's traffic from passing. Neither is set while the agent can't tell."""
 WARNING = PREFIX + "warning"
 """The reason of a warning if the state is Ready although something is wrong, or else empty. `MESSAGE` explains it."""
 CARD = PREFIX + "card"
@@ -98,6 +100,8 @@ class NodeReport:
     """None if the agent is older, or if the annotation is malformed. Neither affects the state."""
     uplink_port: int | None = None
     """See `UPLINK_PORT`. None if the bridge has no uplink, or the agent is older."""
+    cuts_host_off: bool = False
+    """See `CUTS_HOST_OFF`. Older agents do not report it."""
 
     @property
     def can_serve(self) -> bool:
@@ -122,6 +126,7 @@ class NodeReport:
             WAITS_FOR: "" if self.waits_for is Disruption.NONE else str(self.waits_for),
             BOOT_TIME: _format_time(self.boot_time),
             SERVES: "true" if self.serves else "",
+            CUTS_HOST_OFF: "true" if self.cuts_host_off else "",
             WARNING: self.warning,
             CARD: self.card.to_json() if self.card else "",
         }
@@ -181,6 +186,7 @@ def parse(annotations: Mapping[str, str]) -> NodeReport | None:
         waits_for=_parse_disruption(annotations.get(WAITS_FOR, "")),
         boot_time=_parse_time(annotations.get(BOOT_TIME, "")),
         serves=annotations.get(SERVES) == "true",
+        cuts_host_off=annotations.get(CUTS_HOST_OFF) == "true",
         warning=annotations.get(WARNING, "")[:LENGTH_LIMIT],
         card=card_report.parse(annotations.get(CARD, "")),
     )

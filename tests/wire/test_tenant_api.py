@@ -205,7 +205,7 @@ async def test_reason_for_no_check_is_logged_once(tmp_path, caplog, monkeypatch)
     caplog.set_level(logging.INFO)
     mount_point(tmp_path)
     monkeypatch.setattr(tenant_api, "check", check := Mock(wraps=tenant_api.check))
-    watch = TenantApiWatch(tmp_path, first=0, retry_period=0.01)
+    watch = TenantApiWatch(tmp_path, first=0, period=0.01)
     watch.start()
     await until(lambda: check.call_count > 2)
     watch.stop()
@@ -224,9 +224,9 @@ async def test_newest_pods_kubeconfig_is_used(server, root):
     assert [request.path for request in server.requests] == ["/version"]
 
 
-async def test_check_is_retried_quickly_only_after_a_failure(server, root):
+async def test_check_notices_a_recovery_and_a_later_failure(server, root):
     server.on_list.append(version)
-    watch = TenantApiWatch(root, first=0, period=3600, retry_period=0.05)
+    watch = TenantApiWatch(root, first=0, period=0.05)
     server.hang_up = True
     watch.start()
     await until(lambda: server.accepted > 2)
@@ -234,9 +234,8 @@ async def test_check_is_retried_quickly_only_after_a_failure(server, root):
     assert watch.newest.problem
     server.hang_up = False
     await until(lambda: watch.newest is not None and not watch.newest.problem)
-    accepted = server.accepted
-    await asyncio.sleep(0.3)
-    assert server.accepted == accepted
+    server.hang_up = True
+    await until(lambda: watch.newest.problem)
     watch.stop()
 
 

@@ -84,6 +84,13 @@ class Outcome(NamedTuple):
     failure: Failure | None = None
 
 
+_CUTTING = frozenset({
+    Reason.UPLINK_DOWN, Reason.UPLINK_ABSENT, Reason.BRIDGE_ABSENT, Reason.VSWITCHD_DOWN, Reason.HOST_PF_ABSENT,
+    Reason.FOREIGN_PORT_BROKEN, Reason.STEP_FAILED, Reason.REPORT_ONLY, Reason.DISRUPTION_LIMIT, Reason.REBOOT_REQUIRED,
+})  # fmt: skip
+"""The faults that break the host's path, and the reasons why the steps that would repair it are not done."""
+
+
 @dataclass(frozen=True, slots=True)
 class DpuVerdict:
     """The DPU's overall status. The Node, /readyz, the log and the console all show the same message."""
@@ -110,3 +117,8 @@ class DpuVerdict:
     def serves(self) -> bool:
         """Whether the DPU can serve its host's network. A slow network is better than none."""
         return self.ready or self.host_connected
+
+    @property
+    def cuts_host_off(self) -> bool:
+        """Whether a fault is known to keep the host's traffic from passing. A DPU that can't be observed has none."""
+        return not self.serves and not _CUTTING.isdisjoint((self.reason, *(each.reason for each in self.problems)))

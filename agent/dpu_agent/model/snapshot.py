@@ -136,6 +136,7 @@ def node_report(
         uplink_mtu=snapshot.plan.uplink_mtu,
         bridge_mtu=snapshot.plan.bridge_mtu,
         serves=verdict.serves,
+        cuts_host_off=verdict.cuts_host_off,
         warning=verdict.reason if verdict.ready and not verdict.as_configured else "",
         card=card,
         waits_for=snapshot.waits_for if works else Disruption.NONE,

@@ -31,12 +31,10 @@ _CGROUP_ROOTS = ("fs/cgroup", "fs/cgroup/systemd")
 """Below /sys, for cgroups v2 and v1."""
 TIMEOUT = 10.0
 """Seconds for one request, excluding DNS resolution."""
-PERIOD = 600.0
-"""Seconds between checks while the server is reachable."""
+PERIOD = 60.0
+"""Seconds between checks. If ovnkube has no Lease, nothing else shows that new pods on the host get no network."""
 FIRST = 15.0
 """Seconds before the first check, which leaves the CPU to other services at boot."""
-RETRY_PERIOD = 60.0
-"""Seconds between checks while the server is unreachable, or there is no ovnkube pod yet."""
 
 
 class NotCheckedError(UserError):
@@ -59,20 +57,16 @@ class TenantApiWatch:
     Args:
         root: where the machine's file system is mounted.
         first: seconds until the first request.
-        period: seconds between requests while the server is reachable.
-        retry_period: seconds between attempts otherwise.
+        period: seconds between requests.
 
     """
 
-    def __init__(
-        self, root: Path, *, first: float = FIRST, period: float = PERIOD, retry_period: float = RETRY_PERIOD
-    ) -> None:
+    def __init__(self, root: Path, *, first: float = FIRST, period: float = PERIOD) -> None:
         self.newest: TenantApi | None = None
         """None before the first check, if no pod on this DPU needs the server, or if it can't be checked."""
         self._paths = Paths(root)
         self._first = first
         self._period = period
-        self._retry_period = retry_period
         self._stopped = threading.Event()
 
     def start(self) -> None:
@@ -103,7 +97,7 @@ class TenantApiWatch:
             if found and found.problem and (self.newest is None or found.problem != self.newest.problem):
                 logger.warning("The tenant's API server can't be used from this DPU. %s", found.problem)
             self.newest = found
-            self._stopped.wait(self._period if found and not found.problem else self._retry_period)
+            self._stopped.wait(self._period)
 
 
 def check(paths: Paths) -> TenantApi | None:

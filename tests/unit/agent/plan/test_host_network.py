@@ -57,6 +57,8 @@ def test_broken_path_is_not_ready(world, reason, text):
     found = verdict(plan(world))
     assert (found.ready, found.serves, found.reason) == (False, False, reason)
     assert text in found.message
+    # The operator evicts pods for that, so a DPU that is changing or can't be observed must not report it.
+    assert found.cuts_host_off is (reason in ("UplinkDown", "ReportOnly"))
 
 
 @pytest.mark.parametrize(("world", "reason"), WARNINGS.values(), ids=WARNINGS)
