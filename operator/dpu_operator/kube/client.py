@@ -139,6 +139,7 @@ class Cluster:
         on_node: str | None = None,
         fields: str | None = None,
         limit: int | None = None,
+        page: int | None = None,
         cached: bool = False,
         keep: Callable[[Obj], Obj] = lambda obj: obj,
     ) -> tuple[Objects, str]:
@@ -152,12 +153,13 @@ class Cluster:
             on_node: only the pods of this node.
             fields: a further Kubernetes field selector.
             limit: stop after the page that reaches this many objects.
+            page: the objects in one response, for small ones. The default suits any kind.
             cached: accept slightly stale data from the server's cache. A consistent read takes up to 100 ms longer.
             keep: reduces an object to the needed fields, so that at most one page is held in full.
 
         """
         path = paths.path(kind, namespace, None)
-        page_size = min(limit or PAGE, budgets.PAGE) if self.budget else limit or PAGE
+        page_size = page or (min(limit or PAGE, budgets.PAGE) if self.budget else limit or PAGE)
         selection = paths.selection(name, label_selector, on_node) + f"limit={page_size}"
         selection += f"&fieldSelector={quote(fields, safe='')}" if fields else ""
         query = _cached(selection, name) if cached else selection
@@ -165,10 +167,10 @@ class Cluster:
         items: Objects = []
         with closing(Meter(self.budget, path)) as meter:
             for _ in range(PAGE_LIMIT):
-                metadata, page = list_parts(await self._call("GET", path, query))
-                page = [keep(typed | without_managed_fields(item)) for item in page]
-                meter.add_page(page)
-                items += page
+                metadata, found = list_parts(await self._call("GET", path, query))
+                found = [keep(typed | without_managed_fields(item)) for item in found]
+                meter.add_page(found)
+                items += found
                 continue_token = metadata.get("continue")
                 if not continue_token or (limit and len(items) >= limit):
                     return items, str(metadata.get("resourceVersion", ""))

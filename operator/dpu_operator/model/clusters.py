@@ -20,6 +20,7 @@ from dpu_operator.model.kinds import (
     Kind,
     Obj,
 )
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import Ref
 
 _T_co = TypeVar("_T_co", covariant=True)
@@ -178,8 +179,7 @@ class TenantCluster:
     nodes_visibility: Visibility
     card_macs: Mapping[str, frozenset[str]]
     """Tenant node → lower-case MAC addresses of its BlueField functions, if its SR-IOV operator reports them."""
-    leases: Mapping[str, Obj] = field(default_factory=dict)
-    """The Lease `ovn-dpu-<node>` of each tenant node whose DPU is not ready, by node name."""
+    leases: HostLeases = field(default_factory=HostLeases)
     workloads: Mapping[str, tuple[Obj, ...]] = field(default_factory=dict)
     """All pods of each tenant node that must be drained, by node name."""
     host_pods: Mapping[str, tuple[Obj, ...] | None] = field(default_factory=dict)

@@ -223,8 +223,10 @@ class TenantPlan:
     """Whether the tenant's DaemonSet for hosts counts a pod that is not ready, and does not say which."""
     node_notes: tuple[NodeNote, ...] = ()
     """The Events that currently apply. `report.node_events` skips those that it has already posted."""
+    polls_leases: bool = False
+    """Whether the tenant has hosts that may have a Lease."""
     wanted_leases: tuple[str, ...] = ()
-    """The tenant nodes whose health Lease may explain why their DPU is not ready."""
+    """The hosts whose Lease must be current now, because a step depends on it or their DPU is not ready."""
     has_hosts: bool = False
     """Whether any tenant node already depends on a DPU, so that its pods may be waiting for a network."""
     required_permissions: RequiredPermissions | None = None

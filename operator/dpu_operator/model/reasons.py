@@ -502,7 +502,7 @@ class Reason(enum.StrEnum):
         "a host's own pod of `ovnkube-node-dpu-host` is not ready, so no new pod there gets a network",
         "see that pod and its log in the tenant")
     LEASE_ENDED = ("LeaseEnded", Course.PERSISTENT,
-        "the DPU does not renew its Lease in the tenant, so its host accepts no pods",
+        "the DPU does not renew its Lease in the tenant, so new pods on its host get no network",
         "see the log of `ovnkube` on the DPU")
     WRITE_FAILED = ("WriteFailed", Course.PERSISTENT,
         "infra's API server rejected a write; the operator retries",

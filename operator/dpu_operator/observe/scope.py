@@ -267,7 +267,8 @@ def node_maintenance(maintenance: Obj) -> Obj:
 
 
 def health_lease(lease: Obj) -> Obj:
-    """Reduce a DPU's Lease to when it expires."""
+    """Reduce a DPU's Lease to its name and when it expires."""
     seconds = dig(lease, "spec", "leaseDurationSeconds")
     duration = {"leaseDurationSeconds": seconds} if isinstance(seconds, int) else {}
-    return {"spec": {"renewTime": text_at(lease, "spec", "renewTime")[:64], **duration}}
+    spec = {"renewTime": text_at(lease, "spec", "renewTime")[:64], **duration}
+    return {"metadata": {"name": text_at(lease, "metadata", "name")}, "spec": spec}

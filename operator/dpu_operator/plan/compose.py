@@ -92,6 +92,8 @@ def with_layout(
     evaluation = evaluate(situation)
     counts = count(situation, evaluation.records)
     drain_notes = host_steps.dpu_notes(maintenance) if maintenance else ()
+    # The release does not show whether hosts have Leases: OpenShift merges newer ovnkube code into older releases.
+    has_leases = detection.topology is Topology.INTERCONNECT
     planned = TenantPlan(
         steps=steps,
         conditions=evaluation.conditions,
@@ -110,7 +112,8 @@ def with_layout(
         tenant_keys=_tenant_keys(tenant, detection),
         required_permissions=layout.required_permissions,
         lookups_needed=layout.lookups_needed,
-        wanted_leases=_wanted_leases(infra, detection, mapped),
+        polls_leases=has_leases and layout.has_hosts,
+        wanted_leases=waiting.wanted_leases(infra, mapped, operand(infra)) if has_leases else (),
         has_hosts=layout.has_hosts,
         wants_card_macs=layout.wants_card_macs,
         wants_host_ovnkube_pods=host_ovnkube.needs_pods(tenant),
@@ -241,16 +244,6 @@ def _steps(
     return tuple(steps), foreign
 
 
-def _wanted_leases(infra: InfraCluster, detection: Detection, mapped: Mapping[str, str]) -> tuple[str, ...]:
-    """Return the hosts whose health Lease should be read, if they have one.
-
-    The release does not show whether they do: OpenShift also merges newer ovnkube code into its maintained releases.
-    """
-    if detection.topology is not Topology.INTERCONNECT:
-        return ()
-    return waiting.wanted_leases(infra, mapped, operand(infra))
-
-
 def _wake_at(
     infra: InfraCluster,
     tenant: TenantCluster,
@@ -263,7 +256,7 @@ def _wake_at(
         next_report_check(heard, infra.now) if heard else None,
         tenant_credentials_valid.wake_at(tenant.credential, infra.now),
         tenant_credentials_valid.wake_at(infra.node_credential, infra.now),
-        waiting.next_deadline(operand(infra), infra.pods, infra.now, leases=tenant.leases),
+        waiting.next_deadline(operand(infra), infra.pods, infra.now),
         summary.next_deadline(evaluation.conditions, infra.conditions, infra.now),
         *(fact.deadline for record in evaluation.records for fact in record.facts),
         machine_config_applied.wake_at(infra),

@@ -205,6 +205,7 @@ class ApiServer:
         on_node=None,
         fields=None,
         limit=None,
+        page=None,
         cached=False,
         keep=lambda obj: obj,
     ):

@@ -24,7 +24,7 @@ from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT
 
 VERBS: tuple[str, ...] = ("list", "watch")
-"""The verbs that a watch needs. Only Leases are read with `get`."""
+"""The verbs that a watch needs. Leases are polled instead."""
 _TOKEN = Kind("", "v1", "serviceaccounts/token", "TokenRequest", namespaced=True)
 _ANYTHING = Kind("*", "*", "*", "*", namespaced=False)
 _CENTRAL = (TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
@@ -117,7 +117,7 @@ async def check_credential(access: Access, namespace: str) -> CredentialCheck:
         wanted += [(ref, "good to know", VERBS) for ref in own_objects(access, namespace)]
         if account_of(access) in ACCOUNTS:
             wanted += [(dataclasses.replace(ref, kind=_TOKEN), "good to know", ("create",)) for ref in ACCOUNTS]
-        wanted += [(Ref(LEASE, namespace, ""), "good to know", ("get",))]
+        wanted += [(Ref(LEASE, namespace, ""), "good to know", ("get", "list"))]
         wanted += [(Ref(kind, None, ""), "good to know", VERBS) for kind in (POD, NETWORK_ATTACHMENT)]
         wanted += [(Ref(NAMESPACE, None, ""), "good to know", ("list",))]
         wanted += [(Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, ""), "by MAC address", VERBS)]

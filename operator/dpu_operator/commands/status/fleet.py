@@ -6,14 +6,23 @@ import datetime as dt
 from collections.abc import Callable, Sequence
 
 from dpu_operator.commands.status.plan.releases import has_earlier_pods
-from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.concurrency import AT_ONCE, map_concurrently
-from dpu_operator.model.clusters import UNSEEN_TENANT, InfraCluster, LinkState, TenantCluster, TenantLink, Visibility
+from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.kube.concurrency import AT_ONCE
+from dpu_operator.model.clusters import (
+    UNSEEN_TENANT,
+    InfraCluster,
+    LinkState,
+    TenantCluster,
+    TenantKey,
+    TenantLink,
+    Visibility,
+)
 from dpu_operator.model.fields import full_name, map_at, name_of
-from dpu_operator.model.kinds import CONTROLLER_REVISION, LEASE, NODE, OVN_KUBE_CONFIG, POD, SECRET, Obj
+from dpu_operator.model.kinds import CONTROLLER_REVISION, NODE, OVN_KUBE_CONFIG, POD, SECRET, Obj
 from dpu_operator.model.objects import STARTING, Ref
 from dpu_operator.observe import credentials, snapshot
 from dpu_operator.observe.clusters import Source
+from dpu_operator.observe.leases import get_leases, list_leases, unless_disabled
 from dpu_operator.observe.once import listed, seen
 from dpu_operator.observe.scope import HOST_OVNKUBE_SELECTOR, OPERAND_SELECTOR, host_ovnkube_pod, host_pod
 from dpu_operator.plan import cluster_identity
@@ -26,7 +35,6 @@ from dpu_shared.errors import UserError
 
 TENANT_TIMEOUT = 5.0
 """Seconds for each request to a tenant. It is short, because an unreachable tenant delays the output."""
-_LEASE_PREFIX = "ovn-dpu-"
 
 Both = tuple[InfraCluster, TenantCluster]
 
@@ -115,27 +123,8 @@ async def _with_health(client: Cluster, tenant: TenantCluster, namespace: str) -
         if pods.visibility is Visibility.PRESENT:
             tenant = dataclasses.replace(tenant, host_ovnkube_pods=pods.reduced(host_ovnkube_pod).objects)
     starting = await listed(client, Ref(POD, None, ""), fields=STARTING)
-    leases = await _leases(client, namespace, tenant.nodes)
-    return dataclasses.replace(
-        tenant,
-        leases={name_of(each).removeprefix(_LEASE_PREFIX): each for each in leases},
-        starting_pods=starting.reduced(host_pod).objects,
-    )
-
-
-async def _leases(client: Cluster, namespace: str, nodes: Sequence[Obj]) -> list[Obj]:
-    leases = await listed(client, Ref(LEASE, namespace, ""))
-    if leases.visibility is Visibility.PRESENT:
-        return [each for each in leases.objects if name_of(each).startswith(_LEASE_PREFIX)]
-
-    async def by_name(node: Obj) -> Obj | None:
-        try:
-            return await client.get(Ref(LEASE, namespace, f"{_LEASE_PREFIX}{name_of(node)}"))
-        except ApiError as error:
-            if error.status not in (403, 404):
-                raise
-            return None
-
-    # The accounts of earlier releases may not list them.
-    hosts = (node for node in nodes if DPU_HOST_ADDR in map_at(node, "metadata", "annotations"))
-    return list(filter(None, await map_concurrently(by_name, hosts)))
+    # The accounts of earlier releases may only get them by name.
+    hosts = (name_of(node) for node in tenant.nodes if DPU_HOST_ADDR in map_at(node, "metadata", "annotations"))
+    leases = await list_leases(client, namespace, dict) or await get_leases(client, namespace, dict, hosts)
+    leases = unless_disabled(leases, tenant.object(TenantKey.DPU_HOST_DAEMON_SET))
+    return dataclasses.replace(tenant, leases=leases, starting_pods=starting.reduced(host_pod).objects)

@@ -1,46 +1,93 @@
-"""The Leases by which DPUs of newer releases report their health to the tenant.
-
-They are read on demand instead of being watched, because each DPU renews its Lease every ten seconds.
-"""
+"""Polls the hosts' Leases. A watch would cost far more, because each DPU renews its Lease every ten seconds."""
 
 import asyncio
+import math
+from collections.abc import Callable
 
-from dpu_operator.kube.client import ClusterError
+from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.kube.concurrency import cancel_and_wait
+from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.clusters import LinkState
-from dpu_operator.model.kinds import LEASE, Obj
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.leases import HostLeases
+from dpu_operator.observe.leases import PAGE, get_leases, list_leases
 from dpu_operator.observe.scope import health_lease
-from dpu_operator.observe.watches.tenant import TenantWatches
+from dpu_operator.observe.watches.group import OPTIONAL_DELAY
 
+INTERVAL = 20.0
+"""Seconds between two polls, for each page of the list. With 5,000 hosts, that is 80 seconds."""
 MAX_AGE = 10.0
-"""Seconds after which a Lease is read again."""
+"""Seconds after which a Lease is read again if a decision depends on it."""
 
 
-class HealthLeases:
-    """A cache of the Leases that the last plan requested."""
+class LeasePoller:
+    """The Leases in one tenant's namespace. `on_change` is called when one appears, expires or is renewed again."""
 
-    def __init__(self) -> None:
-        self._cache: dict[str, tuple[float, Obj | None]] = {}
+    def __init__(self, tenant: Cluster, link: LinkGate, namespace: str, *, on_change: Callable[[], None]) -> None:
+        self._tenant, self._link, self._namespace, self._on_change = tenant, link, namespace, on_change
+        self._task: asyncio.Task[None] | None = None
+        self._lock = asyncio.Lock()
+        self._needed: tuple[str, ...] = ()
+        self._read_at = self._denied_at = -math.inf
+        self._found = HostLeases()
+        self.requested_at = 0.0
+        """The event loop time at which the polls began."""
 
     @property
-    def found(self) -> dict[str, Obj]:
-        """The Leases that could be read, by tenant node."""
-        return {node: lease for node, (_, lease) in self._cache.items() if lease is not None}
+    def found(self) -> HostLeases:
+        return self._found if self._link.link.state is LinkState.UP else HostLeases()
 
-    async def read(self, tenant: TenantWatches, nodes: tuple[str, ...]) -> bool:
-        """Refresh the Leases of these tenant nodes, and forget all others. Return whether any was requested."""
-        now = asyncio.get_running_loop().time()
-        self._cache = {node: entry for node, entry in self._cache.items() if node in nodes}
-        due = [node for node in nodes if node not in self._cache or now - self._cache[node][0] >= MAX_AGE]
-        if not due or tenant.link.state is not LinkState.UP:
-            return False
-        leases = await asyncio.gather(*(_get(tenant, node) for node in due))
-        self._cache |= {node: (now, lease) for node, lease in zip(due, leases, strict=True)}
-        return True
+    @property
+    def settled(self) -> bool:
+        """Whether no poll is wanted, or the first one has finished."""
+        return self._task is None or self._read_at > -math.inf
+
+    def start(self) -> None:
+        """Poll in the background from now on."""
+        if self._task is None:
+            self.requested_at = _time()
+            self._task = asyncio.create_task(self._run(), name=f"{self._tenant.access.host} leases")
+
+    async def refresh(self, hosts: tuple[str, ...]) -> bool:
+        """Make the Leases of these hosts current, and return whether anything has changed.
+
+        An account that may not list Leases reads no others.
+        """
+        is_new, self._needed = not set(hosts) <= set(self._needed), hosts
+        is_due = is_new or (bool(hosts) and _time() - self._read_at >= MAX_AGE)
+        return is_due and await self._read()
+
+    async def close(self) -> None:
+        await cancel_and_wait(self._task)
+
+    async def _run(self) -> None:
+        while True:
+            is_first = not self.settled
+            if await self._read() or is_first:
+                self._on_change()
+            await asyncio.sleep(INTERVAL * max(1, math.ceil(len(self._found.objects) / PAGE)))
+
+    async def _read(self) -> bool:
+        async with self._lock:
+            before = _outcome(self._found)
+            try:
+                self._found = await self._request() if self._link.link.state is LinkState.UP else HostLeases()
+            except ClusterError:
+                self._found = HostLeases()  # an old Lease proves nothing, and the watches report an outage
+            self._read_at = _time()
+            return _outcome(self._found) != before
+
+    async def _request(self) -> HostLeases:
+        if _time() - self._denied_at >= OPTIONAL_DELAY:
+            if found := await list_leases(self._tenant, self._namespace, health_lease):
+                return found
+            self._denied_at = _time()
+        return await get_leases(self._tenant, self._namespace, health_lease, self._needed)
 
 
-async def _get(tenant: TenantWatches, node: str) -> Obj | None:
-    try:
-        return health_lease(await tenant.client.get(Ref(LEASE, tenant.namespace, f"ovn-dpu-{node}")))
-    except ClusterError:
-        return None
+def _outcome(leases: HostLeases) -> object:
+    """Return what a plan depends on. A renewal of a valid Lease does not change it."""
+    return leases.read_at is None, set(leases.objects), leases.expired
+
+
+def _time() -> float:
+    return asyncio.get_running_loop().time()

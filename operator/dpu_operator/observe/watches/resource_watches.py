@@ -64,7 +64,6 @@ from dpu_operator.observe.watches import dpu_cluster, dpu_permissions, drain_per
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.host_claims import Claim, HostClaims
 from dpu_operator.observe.watches.infra import InfraWatches
-from dpu_operator.observe.watches.leases import HealthLeases
 from dpu_operator.observe.watches.object_store import ObjectStore, Stores
 from dpu_operator.observe.watches.permission_check import PermissionCheck
 from dpu_operator.observe.watches.starting_pods import StartingPods
@@ -154,7 +153,6 @@ class ResourceWatches:
         self._suspended_until = 0.0
         self.suspended_for = 0.0
         """The seconds that remained of a suspension at the last `refresh`. Another `refresh` must follow then."""
-        self._leases = HealthLeases()
         self._starting_pods = StartingPods(functools.partial(on_tenant, None, None))
 
     def _watch_namespace(self, kinds: Iterable[Kind], pods: str) -> ObjectStore:
@@ -266,7 +264,7 @@ class ResourceWatches:
             tenant.want_card_macs()
         work = plan.host_work or HostWork()
         tenant.drains.want(work.hosts, work.rebooted)
-        return await self._leases.read(tenant, plan.wanted_leases)
+        return await tenant.leases.refresh(plan.wanted_leases)
 
     def want_to_report(self, plan: TenantPlan, forbidden: frozenset[str]) -> None:
         """Start observing what only the status needs. This is called after the plan's writes, so as not to delay them.
@@ -287,6 +285,8 @@ class ResourceWatches:
             self.tenant.want(plan.tenant_keys)
             if plan.wants_host_ovnkube_pods:
                 self.tenant.want_host_ovnkube_pods()
+            if plan.polls_leases:
+                self.tenant.leases.start()
             if plan.has_hosts and self.tenant.link.state is LinkState.UP:
                 self._starting_pods.want(self.tenant.access)
 
@@ -314,7 +314,7 @@ class ResourceWatches:
             return max(0.0, SYNC_TIMEOUT - (now - self._dpu_cluster.requested_at))
         pending = [
             each.requested_at
-            for each in (self._pod_permissions, self._drain_permissions, tenant.drains)
+            for each in (self._pod_permissions, self._drain_permissions, tenant.drains, tenant.leases)
             if not each.settled
         ]
         if to_report and pending:
@@ -338,12 +338,13 @@ class ResourceWatches:
             return dataclasses.replace(
                 before,
                 credential=self._credential,
+                leases=UNSEEN_TENANT.leases,
                 link=before.link if self._credential.usable else UNSEEN_TENANT.link,
             )
         now = self.tenant.cluster(self._credential)
         # A new kubeconfig may point to another cluster, so the objects of both must not be mixed.
         if now.seen(TenantKey.CLUSTER_VERSION).visibility is Visibility.UNSEEN and tenant_id(before):
-            return dataclasses.replace(before, credential=self._credential, link=now.link)
+            return dataclasses.replace(before, credential=self._credential, link=now.link, leases=now.leases)
         if tenant_id(now) != tenant_id(before):
             before = UNSEEN_TENANT
         older = {k: seen for k, seen in before.objects.items() if now.seen(k).visibility is Visibility.UNSEEN}
@@ -355,7 +356,6 @@ class ResourceWatches:
             nodes_visibility=nodes.nodes_visibility,
             card_macs=now.card_macs or before.card_macs,
             networks=now.networks if self.tenant.attachments.settled else before.networks,
-            leases=self._leases.found,
             drain_permissions=self._drain_permissions.of(self.tenant.access),
             starting_pods=self._starting_pods.found,
         )

@@ -14,10 +14,12 @@ from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import clusters, networks
 from dpu_operator.observe.bluefield_cards import card_macs, card_state
 from dpu_operator.observe.clusters import Listing
+from dpu_operator.observe.leases import unless_disabled
 from dpu_operator.observe.scope import HOST_OVNKUBE_SELECTOR, OPTIONAL, REQUIRED, host_ovnkube_pod, tenant_node
 from dpu_operator.observe.watches.account import OwnAccount
 from dpu_operator.observe.watches.drained_hosts import DrainWatches
 from dpu_operator.observe.watches.group import WatchGroup
+from dpu_operator.observe.watches.leases import LeasePoller
 
 ACCOUNT_WATCH = TenantKey.OVNKUBE_CONFIG
 """The watch that is restarted to find out whether the operator's account has been revoked."""
@@ -56,6 +58,7 @@ class TenantWatches:
         self._cards: tuple[Obj, ...] = ()
         self._card_macs = card_macs(self._cards)
         self.drains = DrainWatches(self.client, self._gate, on_change=lambda: on_change(None, None))
+        self.leases = LeasePoller(self.client, self._gate, namespace, on_change=lambda: on_change(None, None))
         self.want((*REQUIRED, TenantKey.IDENTITY_WEBHOOK, TenantKey.SCRIPT_LIB))
         self._attachments: tuple[Obj, ...] = ()
         self._networks: tuple[OvnNetwork, ...] = ()
@@ -146,6 +149,7 @@ class TenantWatches:
             card_macs=self._card_macs,
             networks=self._ovn_networks(),
             networks_forbidden=self.attachments.visibility is Visibility.FORBIDDEN,
+            leases=unless_disabled(self.leases.found, seen.object(TenantKey.DPU_HOST_DAEMON_SET)),
             workloads=self.drains.workloads,
             host_pods=self.drains.host_pods,
             maintenances=self.drains.maintenances,
@@ -169,5 +173,5 @@ class TenantWatches:
         await asyncio.shield(self._closing)
 
     async def _close(self) -> None:
-        await asyncio.gather(self._watches.close(), self.drains.close(), self._account.close())
+        await asyncio.gather(self._watches.close(), self.drains.close(), self.leases.close(), self._account.close())
         await self.client.close()

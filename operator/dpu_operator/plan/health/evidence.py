@@ -12,7 +12,6 @@ from dpu_operator.model.fields import is_ready
 from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.reasons import Reason
-from dpu_operator.plan.pods import serving
 from dpu_operator.plan.reports import is_recent
 
 
@@ -25,7 +24,7 @@ class Observed(NamedTuple):
     dpu: Obj
     daemon_set: Obj
     pod: Obj
-    lease: Obj
+    lease_renewed: bool
     host: Obj
     host_ovnkube_ready: bool
 
@@ -72,7 +71,7 @@ SERVING = (
     Evidence(
         (Subject.LEASE,),
         "the host's Lease, if it has one, was renewed within its duration",
-        lambda seen: serving.is_renewed(seen.lease, seen.now),
+        lambda seen: seen.lease_renewed,
     ),
     Evidence(
         (Subject.HOST_OVNKUBE,),

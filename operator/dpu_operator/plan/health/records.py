@@ -117,7 +117,7 @@ class _Evaluator:
             dpu=node,
             daemon_set=self._live_daemon_set,
             pod=pod or {},
-            lease=self._tenant.leases.get(host, {}),
+            lease_renewed=self._tenant.leases.is_renewed(host),
             host=host_node,
             host_ovnkube_ready=self._host_ovnkubes.is_ready(host),
         )
@@ -198,14 +198,14 @@ class _Evaluator:
     def _lease(self, dpu: str, host: str) -> Fact:
         # No DPU renews the Lease before the hand-over is complete, or after a take-back.
         unused = self._hosts.awaits_hand_over(dpu) or self._hosts.transition(host)
-        lease = None if unused else self._tenant.leases.get(host)
-        if lease is None:
+        leases = self._tenant.leases
+        if unused or host not in leases.objects:
             message = "No Lease of this host was found. It has none before its hand-over, or with an older ovnkube."
             if self._tenant.link.state is not LinkState.UP:
                 message = "The tenant's Leases can't be read."
             return Fact(Subject.LEASE, State.UNKNOWN, message, optional=True)
-        if serving.describe_expired_lease(lease, host, self._infra.now):
-            message = f"The tenant's Lease ovn-dpu-{host} has expired, so the host accepts no pods."
+        if host in leases.expired:
+            message = f"The tenant's Lease ovn-dpu-{host} has expired, so new pods on the host get no network."
             fact = Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.LEASE_ENDED, "See ovnkube's log on the DPU.")
             return transient(fact, ready_deadline(self._pods.get(dpu), serving.HOST_GRACE_PERIOD), self._infra.now)
         return Fact(Subject.LEASE, State.HEALTHY, f"The Lease ovn-dpu-{host} is renewed.")

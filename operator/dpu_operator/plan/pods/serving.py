@@ -11,15 +11,12 @@ from dataclasses import dataclass
 
 from dpu_operator.model.fields import condition, creation_time, dig, is_ready, list_at, name_of, parse_time, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.plan.pods.rollout import is_rolling
 
 NOTES_ANNOTATION = "dpu.openshift.io/rollout"
 HOST_GRACE_PERIOD = dt.timedelta(minutes=2)
-"""How long a host may stay NotReady after its DPU's pod is ready. The kubelet checks the network every few seconds."""
-LEASE_AGE, LEASE_AGE_LATER = dt.timedelta(seconds=10), dt.timedelta(minutes=1)
-"""How often to read a Lease that has not been renewed: at its renewal interval first, and less often later."""
-LEASE_DURATION_LIMIT = 2**31 - 1
-"""Seconds of a Lease's duration, which is an int32 in Kubernetes. A Lease with a larger one is ignored."""
+"""How long after its DPU's pod is ready a host may stay NotReady, as after its boot, or keep an expired Lease."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,46 +78,29 @@ def is_not_ready(node: Obj | None) -> bool:
     return condition(node, "Ready") is not None and not is_ready(node or {})
 
 
-def host_trouble(pod: Obj, target: str, tenant_node: Obj | None, lease: Obj | None, now: dt.datetime) -> str:
+def host_trouble(pod: Obj, target: str, tenant_node: Obj | None, leases: HostLeases) -> str:
     """Return why the host `target` has no working network although its DPU's pod is available, or ''."""
     if is_not_ready(tenant_node):
         return f"its pod is ready, but its host {target} is not Ready in the tenant"
-    if _is_expired(lease, now) and not _expired_before(lease, pod):
+    if target in leases.expired and not _expired_before(leases, target, pod):
         return "its pod is ready, but has not renewed its host's lease"
     return ""
 
 
-def describe_expired_lease(lease: Obj | None, target: str, now: dt.datetime) -> str:
-    """Return a message suffix if the health Lease of the host `target` has expired, which makes it NotReady, or ''."""
-    if not _is_expired(lease, now):
+def describe_expired_lease(leases: HostLeases, target: str) -> str:
+    """Return a message suffix if the Lease of the host `target` has expired, or ''.
+
+    The host's ovnkube then rejects new pods. Its Node stays Ready: CRI-O checks the network plugin only at its start.
+    """
+    if target not in leases.expired:
         return ""
-    ended = _lease_end(lease)
+    ended = leases.end(target)
     if ended is None:
-        return f"; no DPU has renewed the lease of {target} yet, so {target} is NotReady in the tenant"
-    return f"; its lease expired at {ended.astimezone(dt.UTC):%H:%M:%S} UTC, so {target} is NotReady in the tenant"
+        return f"; no DPU has renewed the lease of {target} yet, so new pods there get no network"
+    return f"; its lease expired at {ended.astimezone(dt.UTC):%H:%M:%S} UTC, so new pods on {target} get no network"
 
 
-def is_renewed(lease: Obj | None, now: dt.datetime) -> bool:
-    ended = _lease_end(lease)
-    return ended is not None and now < ended
-
-
-def _duration(lease: Obj | None) -> dt.timedelta | None:
-    seconds = dig(lease, "spec", "leaseDurationSeconds")
-    return dt.timedelta(seconds=seconds) if isinstance(seconds, int) and abs(seconds) <= LEASE_DURATION_LIMIT else None
-
-
-def _lease_end(lease: Obj | None) -> dt.datetime | None:
-    renewed, duration = parse_time(text_at(lease, "spec", "renewTime")), _duration(lease)
-    return renewed + duration if renewed and duration is not None else None
-
-
-def _is_expired(lease: Obj | None, now: dt.datetime) -> bool:
-    ended = _lease_end(lease)
-    return _duration(lease) is not None and (ended is None or ended <= now)
-
-
-def _expired_before(lease: Obj | None, pod: Obj) -> bool:
+def _expired_before(leases: HostLeases, target: str, pod: Obj) -> bool:
     """Return whether the Lease expired too long before the pod's creation for the pod's replacement to be the cause."""
-    ended, duration, begun = _lease_end(lease), _duration(lease), parse_time(creation_time(pod))
+    ended, duration, begun = leases.end(target), leases.duration(target), parse_time(creation_time(pod))
     return ended is not None and duration is not None and begun is not None and ended + duration < begun

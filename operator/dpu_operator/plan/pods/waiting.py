@@ -5,7 +5,7 @@ node, so early restarts are not a failure.
 """
 
 import datetime as dt
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
@@ -137,7 +137,7 @@ def waits(
             finding = _diagnose_recovering(pod, served) if name_of(pod) in recovering else None
             available = serving.available_at(daemon_set, pod) if name_of(pod) in tried and not before else None
             if finding is None and available is not None and available <= infra.now:
-                finding = _diagnose_host(pod, served, tenant, infra.now)
+                finding = _diagnose_host(pod, served, tenant)
                 late = available + serving.HOST_GRACE_PERIOD <= infra.now
         else:
             finding = _diagnose_pod(pod, node, served, topology, mtu=mtu)
@@ -149,7 +149,7 @@ def waits(
             UnreadyDpu(
                 dpu or name_of(pod),
                 finding.reason,
-                finding.what + serving.describe_expired_lease(tenant.leases.get(target), target, infra.now),
+                finding.what + serving.describe_expired_lease(tenant.leases, target),
                 finding.hint,
                 current=name_of(pod) in current,
                 late=late,
@@ -166,20 +166,12 @@ def is_stale(pod: Obj, node: Obj | None) -> bool:
     return is_ready(pod) and serving.is_not_ready(node)
 
 
-def next_deadline(
-    daemon_set: Obj | None, pods: Sequence[Obj], now: dt.datetime, *, leases: Collection[str] = ()
-) -> dt.datetime | None:
-    """Return when the next grace period or minReadySeconds of a pod ends, or None.
-
-    If the tenant has `leases`, this is also when to read those of the updated DPUs again.
-    """
+def next_deadline(daemon_set: Obj | None, pods: Sequence[Obj], now: dt.datetime) -> dt.datetime | None:
+    """Return when the next grace period or minReadySeconds of a pod ends, or None."""
     ends = [_since(pod, now) + GRACE_PERIOD for pod in pods if not is_ready(pod)]
     ends += _recovering_pods(daemon_set, pods, now).values()
     for at in _availability_of_updated(daemon_set, pods).values():
-        late = at + serving.HOST_GRACE_PERIOD
-        ends += [at, late]
-        if leases and at <= now:
-            ends.append(now + (serving.LEASE_AGE if now < late else serving.LEASE_AGE_LATER))
+        ends += [at, at + serving.HOST_GRACE_PERIOD]
     return min((end for end in ends if end > now), default=None)
 
 
@@ -226,13 +218,13 @@ def _diagnose_recovering(pod: Obj, served: ServedHost) -> Problem | None:
     return None
 
 
-def _diagnose_host(pod: Obj, served: ServedHost, tenant: TenantCluster, now: dt.datetime) -> Problem | None:
+def _diagnose_host(pod: Obj, served: ServedHost, tenant: TenantCluster) -> Problem | None:
     """Return why the host that `served` describes has no network although its DPU's pod is available, or None."""
     target = served.host
     if tenant.link.state is not LinkState.UP:
         what = f"its pod is ready, but the state of its host {target} is unknown because the tenant is unreachable"
         return Problem(Reason.WAITING_FOR_HOST, what, "See the condition TenantClusterApiServerUnreachable")
-    what = serving.host_trouble(pod, target, served.tenant_node, tenant.leases.get(target), now)
+    what = serving.host_trouble(pod, target, served.tenant_node, tenant.leases)
     if not what:
         return None
     remedy = f"See `oc describe node {quoted(target)}` in the tenant, and the log of ovnkube on that DPU"
@@ -240,10 +232,10 @@ def _diagnose_host(pod: Obj, served: ServedHost, tenant: TenantCluster, now: dt.
 
 
 def wanted_leases(infra: InfraCluster, mapped: Mapping[str, str], daemon_set: Obj | None = None) -> tuple[str, ...]:
-    """Return the tenant nodes whose Lease should be read.
+    """Return the tenant nodes whose Lease should be read now, instead of at the next poll.
 
     For a DPU that is not ready, the Lease shows since when its host is affected. For an updated DPU with an available
-    pod, it shows whether the host is served. Beyond the limits, only the host's Ready condition is used.
+    pod, it shows whether the host is served. The limits matter if each Lease takes a request of its own.
     """
     unready = {text_at(pod, "spec", "nodeName") for pod in infra.pods if not is_ready(pod)}
     tried = {dpu for dpu, at in _availability_of_updated(daemon_set, infra.pods).items() if at <= infra.now}

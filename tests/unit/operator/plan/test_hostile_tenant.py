@@ -2,7 +2,6 @@
 
 import copy
 import dataclasses
-import datetime as dt
 import functools
 import json
 import pickle
@@ -14,10 +13,11 @@ from hypothesis import strategies as st
 from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of, parse_time
+from dpu_operator.model.leases import DURATION_LIMIT, HostLeases
 from dpu_operator.observe.scope import host_pod, tenant_node
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
-from dpu_operator.plan.pods import rollout, serving, symptoms
+from dpu_operator.plan.pods import rollout, symptoms
 from dpu_shared import node_report
 from tests.unit.operator.plan.test_scale import lines_run, planned
 from tools.bench.worlds import worlds
@@ -89,7 +89,7 @@ def observed(data):
         workloads={"host-0": (drained,)},
         host_pods={"host-1": (rebooted,)},
         starting_pods=(starting,),
-        leases={"host-2": data["lease"]},
+        leases=HostLeases({"host-2": data["lease"]}, dt.datetime.now(dt.UTC)),
         maintenances=(data["maintenance"],),
     )
 
@@ -177,8 +177,8 @@ def test_times_are_read_within_the_year_range(year, valid):
 
 @pytest.mark.parametrize("over", [False, True])
 def test_lease_is_read_up_to_the_duration_limit(over):
-    lease = {"spec": {"leaseDurationSeconds": serving.LEASE_DURATION_LIMIT + over}}
-    assert (serving.describe_expired_lease(lease, "host", dt.datetime.now(dt.UTC)) == "") is over
+    lease = {"spec": {"leaseDurationSeconds": DURATION_LIMIT + over}}
+    assert bool(HostLeases({"host": lease}, dt.datetime.now(dt.UTC)).expired) is not over
 
 
 def test_versions_are_compared_up_to_the_length_limit():

@@ -192,7 +192,7 @@ async def collect_tenant(cluster: Cluster, *, where: str, namespace: str, known:
         *(all_or_named(kind) for kind in OF_TENANT),
         *(named(key) for key in TenantKey if key.kind not in OF_TENANT),
     )
-    leases = {Ref(LEASE, namespace, name_of(lease)): lease for lease in known.leases.values()}
+    leases = {Ref(LEASE, namespace, name_of(lease)): lease for lease in known.leases.objects.values()}
     reader.found.objects = {**leases, **reader.found.objects}
     return reader.found
 

@@ -11,6 +11,7 @@ from dpu_operator.commands.status import explain, status
 from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.model.clusters import LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.health import State, Subject
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.plan.health import evidence
 from dpu_operator.plan.nodes.host_label import PROGRESS
 from dpu_shared import node_report
@@ -30,7 +31,7 @@ def ago(minutes):
 
 
 def set_lease(seen, **spec):
-    seen.tenant = dataclasses.replace(seen.tenant, leases={HOST: {"spec": spec}})
+    seen.tenant = dataclasses.replace(seen.tenant, leases=HostLeases({HOST: {"spec": spec}}, NOW))
 
 
 def without_host(seen, _):

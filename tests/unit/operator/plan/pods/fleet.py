@@ -9,6 +9,7 @@ import datetime as dt
 import random
 
 from dpu_operator.model.clusters import TenantKey, Visibility
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.plan.objects import content_hash
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
@@ -126,7 +127,7 @@ class Fleet:
             if self.now % every == 0:
                 self._observe()
                 infra, nodes = self.world.infra_changes, self.world.tenant.nodes
-                snapshot = (infra["pods"], nodes, self.world.live(OPERAND))
+                snapshot = (infra["pods"], nodes, self.world.live(OPERAND), self.world.tenant.leases.expired)
                 if snapshot != seen or (wake_at and wake_at <= NOW + dt.timedelta(seconds=self.now)):
                     plan = self.world.plan()
                     if plan.steps:
@@ -226,6 +227,7 @@ class Fleet:
         leases = {
             dpu.host: {"spec": {"leaseDurationSeconds": LEASE, "renewTime": _time(dpu.renewed)}} for dpu in self.dpus
         }
+        leases = HostLeases(leases, NOW + dt.timedelta(seconds=self.now))
         self.world.tenant = dataclasses.replace(self.world.tenant, nodes=tuple(nodes), leases=leases)
         self.world.infra_changes |= {
             "now": NOW + dt.timedelta(seconds=self.now),

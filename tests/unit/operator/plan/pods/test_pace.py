@@ -198,7 +198,7 @@ def test_settings_change_is_paced_like_a_release():
     assert strategy(fleet) == ("OnDelete", 1)
 
 
-def test_leases_are_read_only_while_awaiting_a_dpu():
+def test_lease_of_an_updated_dpu_is_read_at_once():
     fleet = Fleet(4)
     assert fleet.run(60).wanted_leases == ()
     fleet.release(1)
@@ -208,8 +208,6 @@ def test_leases_are_read_only_while_awaiting_a_dpu():
     dpu.breaks = "lease"
     plan = fleet.run(80)
     assert plan.wanted_leases == (dpu.host,)
-    assert plan.wake_at is not None
-    assert (plan.wake_at - fleet.world.infra().now).total_seconds() <= 10
     dpu.breaks = ""
     finish(fleet)
     assert fleet.run(60).wanted_leases == ()

@@ -8,6 +8,7 @@ import pytest
 
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.kinds import CONFIG_MAP
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.ovnkube.daemonset import DPU_CONF
 from dpu_operator.plan.pods import symptoms, underlay
@@ -475,14 +476,14 @@ def lease(renewed):
         ("2026-05-20T11:59:30.000000Z", ""),
         (
             "2026-05-20T11:58:00.000000Z",
-            "; its lease expired at 11:58:40 UTC, so dpu-host-1 is NotReady in the tenant",
+            "; its lease expired at 11:58:40 UTC, so new pods on dpu-host-1 get no network",
         ),
         (None, "; no DPU has renewed the lease of dpu-host-1 yet"),
     ],
 )
 def test_expired_lease_is_reported_with_its_time(renewed, expected):
     without = one(infra_with(pod())).what
-    wait = one(infra_with(pod()), tenant_with(leases={"dpu-host-1": lease(renewed)}))
+    wait = one(infra_with(pod()), tenant_with(leases=HostLeases({"dpu-host-1": lease(renewed)}, NOW)))
     assert wait.what.startswith(without + expected)
     assert ("lease" in wait.what) == bool(expected)
 
