@@ -40,6 +40,19 @@ class Subject(enum.StrEnum):
     PODS = "pods"
 
 
+class Service(enum.StrEnum):
+    """Whether a new pod on a host would get a network from its DPU now. Unlike a `State`, it has no grace period."""
+
+    SERVED = "Served"
+    CUT_OFF = "CutOff"
+    """The host's Lease has expired, or the DPU itself reports that it does not serve."""
+    SILENT = "Silent"
+    """The DPU's Node is not Ready or gone, and the host has no Lease. The DPU may only have lost the infra cluster."""
+    UNKNOWN = "Unknown"
+    UNUSED = "Unused"
+    """The host has its own network, or is being handed over or taken back."""
+
+
 class Fact(NamedTuple):
     """One observation about a DPU or its host."""
 
@@ -67,6 +80,7 @@ class Health(NamedTuple):
     dpu: str
     host: str
     facts: tuple[Fact, ...]
+    service: Service = Service.UNUSED
 
     @property
     def cause(self) -> Fact | None:

@@ -504,6 +504,10 @@ class Reason(enum.StrEnum):
     LEASE_ENDED = ("LeaseEnded", Course.PERSISTENT,
         "the DPU does not renew its Lease in the tenant, so new pods on its host get no network",
         "see the log of `ovnkube` on the DPU")
+    DPU_CANNOT_REACH_TENANT = ("DpuCannotReachTenant", Course.PERSISTENT,
+        "a DPU's pod is ready, but its agent can't reach the tenant's API server, so new pods on its host get no "
+        "network",
+        "check name resolution, routes and firewalls between the DPU and that server, and the DPU's clock")
     WRITE_FAILED = ("WriteFailed", Course.PERSISTENT,
         "infra's API server rejected a write; the operator retries",
         "follow the message: the cause is a webhook, a quota, a missing permission, or a new object with another owner")

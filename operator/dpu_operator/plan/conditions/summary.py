@@ -5,7 +5,7 @@ import datetime as dt
 from collections.abc import Iterable, Sequence
 
 from dpu_operator.model.clusters import RECONCILING, STALLED, Evaluated
-from dpu_operator.model.health import Health, State, Subject
+from dpu_operator.model.health import Health, Service, State, Subject, worst
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import counted
@@ -48,7 +48,7 @@ def summary(
         degraded = Condition("Degraded", Truth.TRUE, known_reason(unhealthy[0].reason), f"{unhealthy[0].text}{others}")
     changing = [each for each in failing if each.reason.course is Course.TRANSIENT]
     progressing = _first_of("Progressing", changing, Reason.SETTLED, "Nothing is in progress.")
-    return _available(conditions, serving), progressing, degraded
+    return _unless_cut_off(_available(conditions, serving), records), progressing, degraded
 
 
 def with_condition(conditions: Sequence[Condition], added: Condition) -> tuple[Condition, ...]:
@@ -148,6 +148,17 @@ def _available(conditions: Sequence[Condition], pods: int) -> Condition:
     )
     reason = Reason.AS_EXPECTED if ready.status is Truth.TRUE else ready.reason
     return Condition("Available", Truth.TRUE if serving else Truth.FALSE, reason, ready.message)
+
+
+def _unless_cut_off(available: Condition, records: Evaluated[Health]) -> Condition:
+    """Return Available as False if no host is served, although pods are ready."""
+    hosts = [record for record in records if record.dpu and record.service is not Service.UNUSED]
+    if available.status is not Truth.TRUE or any(record.service is not Service.CUT_OFF for record in hosts):
+        return available
+    cause = worst(fact for record in hosts for fact in record.facts)
+    if cause is None or cause.state is not State.UNHEALTHY:
+        return available  # a restart of the only DPU, for example
+    return Condition("Available", Truth.FALSE, known_reason(cause.reason), f"No host is served. {cause.text}")
 
 
 def _first_of(kind: str, found: Sequence[Condition], otherwise: Reason, message: str) -> Condition:

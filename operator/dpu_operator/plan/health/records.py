@@ -4,13 +4,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import condition, is_ready, name_of, text_at
-from dpu_operator.model.health import Fact, Health, State, Subject, state_of, transient
+from dpu_operator.model.health import Fact, Health, Service, State, Subject, state_of, transient
 from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Course, Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_stall, pool_state
-from dpu_operator.plan.health import evidence, host_pods
+from dpu_operator.plan.health import evidence, host_pods, service
 from dpu_operator.plan.health import mapping as mapping_facts
 from dpu_operator.plan.health.findings import Findings
 from dpu_operator.plan.health.host_ovnkube import HostOvnKubes
@@ -19,7 +19,14 @@ from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, UnreadyDpu
-from dpu_operator.plan.reports import HOST_REMEDIES, REPORT_MAX_AGE, host_state, report_on, waits_for_empty_host
+from dpu_operator.plan.reports import (
+    HOST_REMEDIES,
+    REPORT_MAX_AGE,
+    host_state,
+    is_recent,
+    report_on,
+    waits_for_empty_host,
+)
 from dpu_shared.host_config import HostConfig
 
 _POOL_IN_PROGRESS = (
@@ -103,7 +110,7 @@ class _Evaluator:
             self._configuration(node, drain),
             self._agent(node),
             self._common.get(Subject.KUBECONFIG),
-            self._ovnkube(dpu),
+            self._ovnkube(node, host),
             self._lease(dpu, host),
             self._host_ovnkubes.fact(host_node, pod) if self._hosts.needs_host_ovnkube(host) else None,
             host_fact,
@@ -123,10 +130,17 @@ class _Evaluator:
         )
         own_network = host_fact.reason == Reason.WAITING_FOR_HAND_OVER
         proven = evidence.required(filter(None, facts), seen, own_network=own_network)
-        return Health(dpu, host, tuple(_with_consequences(proven)))
+        return Health(dpu, host, tuple(_with_consequences(proven)), self._service(host, node))
 
     def without_dpu(self, host: str) -> Health:
-        return Health("", host, (without_dpu_fact(host), self._hosts.fact(host)))
+        return Health("", host, (without_dpu_fact(host), self._hosts.fact(host)), self._service(host, {}))
+
+    def _service(self, host: str, dpu: Obj) -> Service:
+        if self._tenant.link.state is not LinkState.UP:
+            return Service.UNKNOWN
+        if not self._hosts.needs_host_ovnkube(host):
+            return Service.UNUSED
+        return service.evaluate(self._infra, self._tenant, host, dpu, self._pods.get(name_of(dpu)) if dpu else None)
 
     def _node(self, node: Obj) -> Fact:
         dpu = name_of(node)
@@ -175,7 +189,8 @@ class _Evaluator:
             return Fact(Subject.AGENT, state, f"{dpu}: {message}. {HOST_REMEDIES[reason]}", reason)
         return Fact(Subject.AGENT, state, f"{dpu}: {message}.", reason, HOST_REMEDIES[reason])
 
-    def _ovnkube(self, dpu: str) -> Fact:
+    def _ovnkube(self, node: Obj, host: str) -> Fact:
+        dpu = name_of(node)
         pod, subject, namespace = self._pods.get(dpu), Subject.OVNKUBE, self._infra.namespace
         if self._infra.pods_visibility is not Visibility.PRESENT:
             return Fact(subject, State.UNKNOWN, "The pods could not be read.", Reason.NOT_OBSERVED_YET)
@@ -193,6 +208,9 @@ class _Evaluator:
         if not is_ready(pod):  # it has outlived its DaemonSet
             remedy = f"See `kubectl describe pod -n {quoted(namespace)} {quoted(name_of(pod))}`."
             return Fact(subject, State.CHANGING, f"Pod {name_of(pod)} is not ready.", Reason.OVN_KUBE_NOT_READY, remedy)
+        if is_recent(node, self._infra.now) and (lost := service.lost_tenant(self._tenant, host, node)):
+            message = f"The pod on {dpu} is ready, but {lost[0]}, so new pods on its host get no network."
+            return Fact(subject, State.UNHEALTHY, message, Reason.DPU_CANNOT_REACH_TENANT, f"{lost[1]}.")
         return Fact(subject, State.HEALTHY, f"Pod {name_of(pod)} is ready.")
 
     def _lease(self, dpu: str, host: str) -> Fact:

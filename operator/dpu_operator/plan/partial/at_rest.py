@@ -14,8 +14,8 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance.pods import has_ended, is_terminating
 from dpu_operator.plan.maintenance.stages import DrainStage
-from dpu_operator.plan.pods import rollout, waiting
-from dpu_operator.plan.reports import REPORT_CHECK_AGE, is_recent
+from dpu_operator.plan.pods import rollout, underlay, waiting
+from dpu_operator.plan.reports import REPORT_CHECK_AGE, is_recent, report_on
 
 
 class Traits(NamedTuple):
@@ -61,6 +61,8 @@ def _at_rest(situation: Situation, records: Evaluated[Health]) -> Iterator[tuple
             continue
         if not is_recent(node, infra.now, REPORT_CHECK_AGE):
             continue  # it may fall silent before the next full plan
+        if (report := report_on(node)) and underlay.unreachable_tenant(report):
+            continue  # only its Lease keeps it healthy
         if _is_in_use(node) and not cases.drain_signal(node) and all(map(_is_quiet, record.facts)):
             yield node, own[0]
 

@@ -96,13 +96,20 @@ def mtu_hold(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj])
     )
 
 
+def unreachable_tenant(report: NodeReport) -> tuple[str, str] | None:
+    """Return the problem and its remedy if the agent's last request to the tenant's API server has failed."""
+    if report.tenant_api in ("", REACHED):
+        return None
+    return (
+        f"the tenant's API server can't be used from there ({shortened(report.tenant_api).rstrip('. ')})",
+        "Check that the DPU can resolve and reach that server, and that its clock is correct",
+    )
+
+
 def api_access_problem(report: NodeReport) -> tuple[str, str] | None:
     """Return the problem and its remedy if the DPU is known to be unable to use the tenant's API server."""
-    if report.tenant_api not in ("", REACHED):
-        return (
-            f"the tenant's API server can't be used from there ({shortened(report.tenant_api).rstrip('. ')})",
-            "Check that the DPU can resolve and reach that server, and that its clock is correct",
-        )
+    if problem := unreachable_tenant(report):
+        return problem
     ahead = report.clock_offset or 0
     if abs(ahead) > CLOCK_LIMIT:
         what = f"its clock is {abs(ahead)} s {'ahead of' if ahead > 0 else 'behind'} the tenant's"

@@ -2,6 +2,7 @@
 
 import copy
 import dataclasses
+import datetime as dt
 import functools
 import json
 import pickle

@@ -108,6 +108,7 @@ def as_data(tenant: TenantStatus, record: Health, *, with_cause: bool = False) -
         "host": record.host,
         "release": tenant.releases.get(record.dpu, ""),
         "health": str(record.state),
+        "service": str(record.service),
         "needsAdministrator": record.needs_administrator,
         "ok": cause is None,
         "moves": record.state is State.CHANGING,
