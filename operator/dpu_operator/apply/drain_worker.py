@@ -1,4 +1,4 @@
-"""Drains hosts before their DPUs go down, and uncordons them afterwards.
+"""Drains hosts before their DPUs go down, taints those that are not served, and restores them afterwards.
 
 This runs outside the reconcile loop, because an eviction may be blocked for an hour.
 """
@@ -19,7 +19,9 @@ from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.objects import CORDONED
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, NodeNote, Patch
 from dpu_operator.observe.scope import host_pod, node_maintenance, tenant_node
+from dpu_operator.observe.watches.object_store import version_of
 from dpu_operator.plan.maintenance import steps as planned
+from dpu_operator.plan.maintenance import taints
 from dpu_operator.plan.maintenance.cases import takes_slot
 from dpu_operator.plan.maintenance.pods import pods_to_evict
 
@@ -141,7 +143,7 @@ class DrainWorker:
             return _Outcome(LATE)
         if isinstance(step, Evict):
             return await _evict(step, cluster)
-        if isinstance(step, Patch) and step.empty_host and (obstacle := await _check_drained(step, tenant)):
+        if isinstance(step, Patch) and (obstacle := await _check_preconditions(step, self._infra, tenant)):
             return obstacle
         try:
             async with (
@@ -198,12 +200,17 @@ async def _others_cordoned(host: str, tenant: Cluster) -> int:
     return sum(takes_slot(node) and name_of(node) != host for node in await cordoned_nodes(tenant))
 
 
-async def _check_drained(step: Patch, tenant: Cluster | None) -> _Outcome | None:
-    """Return the outcome that blocks the DPU's release, or None if its host is drained."""
+async def _check_preconditions(step: Patch, infra: Cluster, tenant: Cluster | None) -> _Outcome | None:
+    """Return the outcome that blocks a DPU's release or a host's eviction, or None if nothing does."""
     try:
-        return None if tenant and await is_empty(step.empty_host, tenant) else _Outcome(LATE)
+        if step.empty_host and not (tenant and await is_empty(step.empty_host, tenant)):
+            return _Outcome(LATE)
+        if step.unchanged_dpu:
+            found, _ = await infra.list(NODE, name=name_of(step.unchanged_dpu))
+            return None if list(map(version_of, found)) == [version_of(step.unchanged_dpu)] else _Outcome(LATE)
     except ClusterError as error:
         return _handle_failure(step, error, step.empty_host)
+    return None
 
 
 def _handle_failure(step: HostStep, error: ClusterError, subject: str) -> _Outcome:
@@ -227,7 +234,7 @@ async def open_gates(steps: Iterable[HostStep], infra: Cluster) -> None:
 
 
 async def restore_all_hosts(owner: str, tenant: Cluster) -> bool:
-    """Undo all drains of a resource that is being deleted. Return whether every host was restored.
+    """Undo all drains and taints of a resource that is being deleted. Return whether every host was restored.
 
     Args:
         owner: `<namespace>/<name>` of the OVNKubeConfig.
@@ -238,15 +245,17 @@ async def restore_all_hosts(owner: str, tenant: Cluster) -> bool:
     try:
         for attempt in range(TRIES):
             nodes, _ = await tenant.list(NODE, keep=tenant_node)
-            if not planned.restore_all_hosts(owner, nodes, ()):
+            untainting, is_drained = taints.remove_all(owner, nodes), bool(planned.restore_all_hosts(owner, nodes, ()))
+            if not (untainting or is_drained):
                 return True
-            for step in planned.restore_all_hosts(owner, nodes, await _maintenances(tenant)):
+            maintenances = await _maintenances(tenant) if is_drained else ()
+            for step in (*untainting, *planned.restore_all_hosts(owner, nodes, maintenances)):
                 await _give_back(step, tenant)
             if attempt:
                 await asyncio.sleep(PAUSE)
     except ClusterError as error:
         why = str(error)
-    logger.warning("Hosts that were cordoned for their DPUs may stay cordoned: they can't be released now (%s).", why)
+    logger.warning("Hosts that were cordoned or tainted for their DPUs may stay so: they can't be released (%s).", why)
     return False
 
 

@@ -53,7 +53,7 @@ class Deletion:
             infra = await watches.infra_cluster(list_gates=True)
         except ClusterError as error:
             return f"The drain gates could not be listed ({str(error).rstrip('.')}). Retrying."
-        plan, waits_for = planning.removal(infra)
+        plan, waits_for = planning.removal(infra, hosts_restored=self._hosts_released)
         failures = tuple(failure.message for failure in await reconciler.execute(plan))
         await open_gates(planning.all_gates_opened(infra), self._controller.cluster)
 

@@ -151,6 +151,17 @@ class DrainPermissions:
 
 
 @dataclass(frozen=True, slots=True)
+class TaintPermission:
+    """Whether the operator may taint a host. `refusal` is the tenant's response to a dry run if it may not."""
+
+    refusal: str = ""
+
+    @property
+    def complete(self) -> bool:
+        return not self.refusal
+
+
+@dataclass(frozen=True, slots=True)
 class OvnNetwork:
     """An additional network of OVN-Kubernetes. `name` is the `<namespace>/<name>` of its attachment definition."""
 
@@ -189,6 +200,7 @@ class TenantCluster:
     host_ovnkube_pods: tuple[Obj, ...] | None = None
     """The pods of ovnkube-node-dpu-host, or None if they were not read. That is needed only if some are not ready."""
     drain_permissions: DrainPermissions = DrainPermissions()
+    taint_permission: TaintPermission = TaintPermission()
     maintenances: tuple[Obj, ...] | None = None
     """Every NodeMaintenance, or None if the tenant does not have the type or reading it is forbidden."""
     refusals: Mapping[str, str] = field(default_factory=dict)

@@ -53,6 +53,9 @@ class Service(enum.StrEnum):
     """The host has its own network, or is being handed over or taken back."""
 
 
+UNSERVED = (Service.CUT_OFF, Service.SILENT)
+
+
 class Fact(NamedTuple):
     """One observation about a DPU or its host."""
 

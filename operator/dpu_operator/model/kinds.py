@@ -69,6 +69,16 @@ VALIDATING_WEBHOOK = Kind(
     "ValidatingWebhookConfiguration",
     namespaced=False,
 )
+VALIDATING_POLICY = Kind(
+    "admissionregistration.k8s.io", "v1", "validatingadmissionpolicies", "ValidatingAdmissionPolicy", namespaced=False
+)
+VALIDATING_POLICY_BINDING = Kind(
+    "admissionregistration.k8s.io",
+    "v1",
+    "validatingadmissionpolicybindings",
+    "ValidatingAdmissionPolicyBinding",
+    namespaced=False,
+)
 MUTATING_WEBHOOK = Kind(
     "admissionregistration.k8s.io",
     "v1",
@@ -194,6 +204,8 @@ _KNOWN_KINDS = {
         DISRUPTION_BUDGET,
         LEASE,
         VALIDATING_WEBHOOK,
+        VALIDATING_POLICY,
+        VALIDATING_POLICY_BINDING,
         MUTATING_WEBHOOK,
         MUTATING_POLICY,
         MUTATING_POLICY_BINDING,

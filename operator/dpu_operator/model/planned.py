@@ -123,6 +123,8 @@ class Patch:
     """Precondition: this tenant node is read again just before the write, and must be cordoned and empty."""
     max_cordoned: int = 0
     """Precondition: at most this many tenant nodes are cordoned by all OVNKubeConfigs together. 0 is unlimited."""
+    unchanged_dpu: Obj | None = None
+    """Precondition: this Node is read again from infra, and has not changed. So the operator's view is current."""
     note: NodeNote | None = None
     """The Event to post on the tenant's Node after the write."""
 
@@ -177,6 +179,10 @@ class Counts:
     """The DPUs that need an administrator, each with the category of its problem."""
     without_dpu: tuple[str, ...] = ()
     """The hosts that no DPU serves."""
+    unserved: int = 0
+    """The number of hosts whose DPU does not serve them, or is silent."""
+    tainted: Mapping[str, str] = field(default_factory=dict)
+    """Host → the strongest effect of the taint that it has."""
     serving: int = 0
     """The number of DPUs whose ovnkube-node pod is ready."""
     agents: Mapping[str, int] = field(default_factory=dict)
@@ -231,6 +237,8 @@ class TenantPlan:
     """Whether any tenant node already depends on a DPU, so that its pods may be waiting for a network."""
     required_permissions: RequiredPermissions | None = None
     """The permissions that the DPUs' kubeconfig needs in the tenant, or None if they are not known yet."""
+    taints_nodes_with: str | None = None
+    """The label of the hosts, if the permission to taint them must be checked."""
     lookups_needed: tuple[LookupNeeded, ...] = ()
     """The registry lookups that image selection needs, given the results so far."""
     copies: Mapping[TenantKey, Ref] = field(default_factory=dict)

@@ -432,6 +432,21 @@ class Reason(enum.StrEnum):
         "the tenant's kubeconfig may not drain nodes, or evict pods",
         "apply the output of `dpu-operator tenant-rbac --maintenance`; this is noticed within a minute")
 
+    # HostTaintsApplied
+    NO_TAINT = ("NoTaint", Course.HEALTHY, "no host is tainted, and the operator may taint one")
+    HOST_TAINTED = ("HostTainted", Course.HEALTHY,
+        "a host gets no new pods, because its DPU does not serve it",
+        "if that is not a planned restart, run `dpu-operator explain` for the host")
+    HOST_EVICTED = ("HostEvicted", Course.HEALTHY,
+        "a host has not been served for `spec.maintenance.evictAfterSeconds`, so its pods are deleted",
+        "as for `HostTainted`")
+    HOST_UNTAINTED = ("HostUntainted", Course.HEALTHY, "a host's taint has been removed")
+    TAINT_NOT_PERMITTED = ("TaintNotPermitted", Course.PERSISTENT,
+        "the tenant would reject the taint, so a host whose DPU fails would still get pods",
+        "[grant the permission](failed-dpus.md#turn-it-on); this is noticed within a minute")
+    TAINT_REFUSED = ("TaintRefused", Course.PERSISTENT,
+        "a host's taint has to be added or removed now, but the tenant rejects that", "as for `TaintNotPermitted`")
+
     # HostPodsConnected
     CONNECTED = ("Connected", Course.HEALTHY, "no pod has lost its network with a reboot of its host's DPU")
     NETWORK_LOST = ("NetworkLost", Course.PERSISTENT,

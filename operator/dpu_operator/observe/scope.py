@@ -15,7 +15,7 @@ from dpu_operator.model.kinds import (
     TAG_MIRRORS,
     Obj,
 )
-from dpu_operator.model.objects import OWNER_ANNOTATION
+from dpu_operator.model.objects import OWNER_ANNOTATION, TAINTED_BY
 from dpu_operator.plan.delivery.pool_state import CURRENT_CONFIG
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal
 from dpu_operator.plan.maintenance.gate import GATE
@@ -221,7 +221,7 @@ TENANT_NODE_ANNOTATIONS = frozenset(
         symptoms.CHASSIS_ID, symptoms.DPU_HOST_ADDR, symptoms.MGMT_PORT, symptoms.SUBNETS,
         ENCAP_ANNOTATION, GATEWAY_ANNOTATION,
         HELD_FOR, CORDONED_BEFORE, EXCLUDED, DRAINED_SINCE, PROGRESS, EMPTIED_FOR, FAILED_CHECKS, CURRENT_CONFIG,
-        MOVED_BY, EVICTED, SINCE, ATTEMPT, FAILURE, WARNINGS, UNVERIFIED,
+        MOVED_BY, EVICTED, SINCE, ATTEMPT, FAILURE, WARNINGS, UNVERIFIED, TAINTED_BY,
     }
 )  # fmt: skip
 """The annotations of a tenant's Node that the plan reads."""

@@ -5,7 +5,7 @@ import datetime as dt
 from collections.abc import Mapping
 
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
-from dpu_operator.model.fields import text_at
+from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG, Obj
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, Condition, Delete, HostsReport, Problem, Step, TenantPlan, Truth
@@ -30,8 +30,9 @@ from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.health import findings, host_ovnkube
 from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.layout import Layout, build_layout, operand
-from dpu_operator.plan.maintenance import cases, gate, host_drains, reboots
+from dpu_operator.plan.maintenance import cases, gate, host_drains, reboots, taints
 from dpu_operator.plan.maintenance import steps as host_steps
+from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_one, copy_ref, required
@@ -43,6 +44,8 @@ from dpu_shared.host_config import HostConfig
 from dpu_shared.steps import Disruption
 
 RECHECK_INTERVAL = dt.timedelta(minutes=1)
+_TAINTED_LEASE_LIMIT = 20
+"""It matters only for an account that has to read each Lease by its name."""
 
 
 def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree) -> TenantPlan:
@@ -90,7 +93,7 @@ def with_layout(
         waits=Hosts(tenant, layout.mapping, infra.now).excuse(waits),
     )  # fmt: skip
     evaluation = evaluate(situation)
-    counts = count(situation, evaluation.records)
+    counts = count(situation, evaluation.records, evaluation.taints)
     drain_notes = host_steps.dpu_notes(maintenance) if maintenance else ()
     # The release does not show whether hosts have Leases: OpenShift merges newer ovnkube code into older releases.
     has_leases = detection.topology is Topology.INTERCONNECT
@@ -113,12 +116,13 @@ def with_layout(
         required_permissions=layout.required_permissions,
         lookups_needed=layout.lookups_needed,
         polls_leases=has_leases and layout.has_hosts,
-        wanted_leases=waiting.wanted_leases(infra, mapped, operand(infra)) if has_leases else (),
+        wanted_leases=_wanted_leases(infra, mapped, evaluation.taints) if has_leases else (),
+        taints_nodes_with=text_at(dpu_host_label(tenant), "key") if evaluation.taints and layout.has_hosts else None,
         has_hosts=layout.has_hosts,
         wants_card_macs=layout.wants_card_macs,
         wants_host_ovnkube_pods=host_ovnkube.needs_pods(tenant),
         node_notes=tuple(dict.fromkeys((*layout.node_notes, *drain_notes, *warnings(members, evaluation.records)))),
-        host_work=host_drains.host_work(infra, tenant, maintenance, rebooted),
+        host_work=host_drains.host_work(infra, tenant, maintenance, rebooted, evaluation.taints),
         copies={key: ref for key, ref in copies.items() if ref not in foreign},
         wake_at=_wake_at(infra, tenant, evaluation, maintenance, counts.last_heard),
         credentials_end=tenant_credentials_valid.expiry_times(infra, tenant),
@@ -244,6 +248,11 @@ def _steps(
     return tuple(steps), foreign
 
 
+def _wanted_leases(infra: InfraCluster, mapped: Mapping[str, str], found: taints.Taints | None) -> tuple[str, ...]:
+    tainted = [name_of(host.node) for host in found.hosts] if found else []
+    return (*waiting.wanted_leases(infra, mapped, operand(infra)), *tainted[:_TAINTED_LEASE_LIMIT])
+
+
 def _wake_at(
     infra: InfraCluster,
     tenant: TenantCluster,
@@ -259,6 +268,7 @@ def _wake_at(
         waiting.next_deadline(operand(infra), infra.pods, infra.now),
         summary.next_deadline(evaluation.conditions, infra.conditions, infra.now),
         *(fact.deadline for record in evaluation.records for fact in record.facts),
+        *(host.due for host in (evaluation.taints.hosts if evaluation.taints else ())),
         machine_config_applied.wake_at(infra),
         *(host_steps.wake_at(tenant, maintenance, infra.now) if maintenance else ()),
         *(drain_facts.deadlines(maintenance, infra.now) if maintenance else ()),

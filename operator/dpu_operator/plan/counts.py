@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from dpu_operator.model.clusters import Evaluated
 from dpu_operator.model.fields import creation_time, name_of, parse_time, uid_of
-from dpu_operator.model.health import Health, State, Subject
+from dpu_operator.model.health import UNSERVED, Health, State, Subject
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Counts, NodeNote
 from dpu_operator.model.reasons import Reason, known_reason
@@ -15,6 +15,7 @@ from dpu_operator.plan.conditions.ovnkube_ready import ready_pods
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.causes import HARMLESS_TO_TRAFFIC
+from dpu_operator.plan.maintenance.taints import Taints, effects
 from dpu_operator.plan.reports import report_on
 
 _CATEGORIES = {
@@ -36,18 +37,20 @@ Problems that are harmless to traffic keep their own reason, and come last.
 """
 
 
-def count(situation: Situation, records: Evaluated[Health]) -> Counts:
+def count(situation: Situation, records: Evaluated[Health], taints: Taints | None) -> Counts:
     """Return all counts of one resource."""
     infra, members = situation.infra, situation.members
     agents = Counter(str(fact.reason) for record in records if (fact := record.fact(Subject.AGENT)))
     agents += Counter({str(Reason.READY): infra.at_rest.total})
-    reports = map(report_on, members)
+    reports, hosts = map(report_on, members), taints.hosts if taints else ()
     return Counts(
         total=pool_state.size(infra),
         mapped=len(situation.mapping.entries),
         configured=agents.get(Reason.READY, 0),
         unwell={record.dpu: _category(record) for record in records if record.dpu and record.needs_administrator},
         without_dpu=tuple(record.host for record in records if not record.dpu),
+        unserved=sum(record.service in UNSERVED for record in records),
+        tainted={name_of(each.node): list(has)[-1] for each in hosts if (has := effects(each.node, infra.now))},
         updated=pool_state.progress(infra, infra.pool.object).done if infra.pool.object else 0,
         serving=ready_pods(situation.daemon_set, infra.owner, situation.waits),
         agents=agents,

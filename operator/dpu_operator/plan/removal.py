@@ -30,7 +30,7 @@ from dpu_shared.host_config import HostConfig
 _WHY = "The OVNKubeConfig is being deleted."
 
 
-def removal(infra: InfraCluster) -> tuple[TenantPlan, str]:
+def removal(infra: InfraCluster, *, hosts_restored: bool = True) -> tuple[TenantPlan, str]:
     """Return the plan for a deleted resource, and what its finalizer waits for ('' if it can be removed).
 
     Garbage collection deletes only the namespaced objects, and does not remove the finalizers of drain gate pods. A
@@ -46,6 +46,7 @@ def removal(infra: InfraCluster) -> tuple[TenantPlan, str]:
         and not live["metadata"].get("deletionTimestamp")
     )
     waits = state.message if not state.done else removing.gates_wait(deletions, host_drains.all_gates_opened(infra))
+    waits = waits or ("" if hosts_restored else removing.taints_wait(infra))
     steps = (*_machine_config_deleted(infra), *deletions)
     return TenantPlan(steps=steps, conditions=_conditions(infra, waits or state.message)), waits
 

@@ -171,6 +171,18 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
         {(name, host): 1 for name, each in counts.items() for host in each.without_dpu[:NAMED]},
     )
     yield _gauge(
+        "hosts_unserved",
+        "Number of hosts whose DPU does not serve them now, or is silent. It has no grace period.",
+        ("resource",),
+        {(name,): each.unserved for name, each in counts.items()},
+    )
+    yield _gauge(
+        "host_tainted",
+        "1 for each host that is tainted because it is not served, at most 20 for each resource.",
+        ("resource", "host", "effect"),
+        {(name, *taint): 1 for name, each in counts.items() for taint in islice(each.tainted.items(), NAMED)},
+    )
+    yield _gauge(
         "rollout_hosts",
         "Number of hosts in spec.hosts, by whether they are done, in progress or waiting.",
         ("resource", "state"),

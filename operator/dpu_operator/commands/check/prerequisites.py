@@ -19,7 +19,15 @@ from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.checks import CheckLine, CheckResult
-from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, InfraCluster, TenantCluster, Visibility
+from dpu_operator.model.clusters import (
+    UNSEEN_TENANT,
+    DrainPermissions,
+    InfraCluster,
+    TaintPermission,
+    TenantCluster,
+    Visibility,
+)
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.health import State
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import SECRET, Obj
@@ -31,6 +39,7 @@ from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches import dpu_permissions, drain_permissions
 from dpu_operator.plan.cluster_identity import verified
 from dpu_operator.plan.nodes import mac_addresses
+from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.registry.access.sources import RegistrySettings
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -139,6 +148,9 @@ async def _tenant(
         infra = await _with_permissions(infra, tenant, of_dpus or Reading(tenant.credential, access))
         wanted = bool(prerequisites.drain_lines(infra, DrainPermissions()))
         drains = prerequisites.drain_lines(infra, await drain_permissions.read(access)) if wanted else []
+        if prerequisites.taint_lines(infra, TaintPermission()):
+            label = text_at(dpu_host_label(tenant), "key")
+            drains += prerequisites.taint_lines(infra, await drain_permissions.try_taint(access, label))
     except UserError as error:
         return [tenant_line("kubeconfig", CheckResult.MISSING, f"{error.message} {error.hint}"), *rest]
     except ClusterError as error:
@@ -203,6 +215,9 @@ def unchecked_lines(infra: InfraCluster, upgrade_to: str | None = None) -> list[
     lines = [*prerequisites.tenant_lines(infra, UNSEEN_TENANT), *feature_lines(infra, UNSEEN_TENANT)]
     if upgrade_to:
         lines += [change_line(infra, UNSEEN_TENANT, upgrade_to), *upgrade_lines(infra, UNSEEN_TENANT, upgrade_to)]
-    lines += prerequisites.drain_lines(infra, DrainPermissions())
+    lines += [
+        *prerequisites.drain_lines(infra, DrainPermissions()),
+        *prerequisites.taint_lines(infra, TaintPermission()),
+    ]
     names = ["kubeconfig", "objects", "DPU access", *(line.name for line in lines)]
     return [tenant_line(name, CheckResult.UNKNOWN, "This is checked once the kubeconfig works.") for name in names]

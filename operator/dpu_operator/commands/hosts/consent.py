@@ -1,14 +1,15 @@
 """Renders the objects by which a tenant's administrator lets the operator move hosts: roles, and their limits.
 
-RBAC can't restrict a patch to some fields, or a creation to some namespaces. So each write that would otherwise amount
-to the administrator's permissions has a ValidatingAdmissionPolicy, which applies only to the operator's account.
+Each write that would otherwise amount to the administrator's permissions has a ValidatingAdmissionPolicy, which applies
+only to the operator's account.
 """
 
-import json
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from dpu_operator.hosts import permissions
+from dpu_operator.hosts.plan import account_policies as limits
+from dpu_operator.hosts.plan.account_policies import bound, cel, changes_only, keys
 from dpu_operator.hosts.plan.names import MANAGER, POOL
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
 from dpu_operator.hosts.plan.settings import HostsSettings
@@ -16,7 +17,7 @@ from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
 from dpu_operator.hosts.verify import plan as verification
 from dpu_operator.model import kinds
 from dpu_operator.model.kinds import Kind, Obj
-from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, FIELD_MANAGER, HOST_LABEL, MANAGED_BY_LABEL, OPERATOR_ACCOUNT
+from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, HOST_LABEL, OPERATOR_ACCOUNT
 from dpu_operator.plan.delivery.pool_state import DESIRED_CONFIG, DESIRED_IMAGE
 from dpu_operator.plan.maintenance.steps import REMEDIATION
 from dpu_operator.plan.nodes.host_label import BGP_LABEL, POOL_LABEL
@@ -24,12 +25,9 @@ from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 
-_RBAC, _ADMISSION = "rbac.authorization.k8s.io", "admissionregistration.k8s.io/v1"
-USER = f"system:serviceaccount:{ACCOUNTS_NAMESPACE}:{OPERATOR_ACCOUNT}"
+_RBAC = "rbac.authorization.k8s.io"
 BINDING_LABEL = "dpu.openshift.io/consent"
 _SYNC_WAVE = "argocd.argoproj.io/sync-wave"
-MATCH_DEFAULTS = {"matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {}}
-"""A policy's `matchConstraints` are atomic, so a second manager that omits these defaults conflicts with the first."""
 _NON_ROOT = {
     "apiGroups": ["security.openshift.io"],
     "resources": ["securitycontextconstraints"],
@@ -59,11 +57,11 @@ def _roles(*, verify: bool) -> Iterator[Obj]:
         rules[namespace].append({"apiGroups": [group], "resources": sorted(plurals), **names, "verbs": list(verbs)})
     for namespace, granted in rules.items():
         kind, version = "Role" if namespace else "ClusterRole", f"{_RBAC}/v1"
-        yield {"apiVersion": version, "kind": kind, "metadata": _meta(MANAGER, namespace), "rules": granted}
+        yield {"apiVersion": version, "kind": kind, "metadata": limits.metadata(MANAGER, namespace), "rules": granted}
         yield {
             "apiVersion": version,
             "kind": f"{kind}Binding",
-            "metadata": _last(_meta(MANAGER, namespace)),
+            "metadata": _last(limits.metadata(MANAGER, namespace)),
             "roleRef": {"apiGroup": _RBAC, "kind": kind, "name": MANAGER},
             "subjects": [{"kind": "ServiceAccount", "name": OPERATOR_ACCOUNT, "namespace": ACCOUNTS_NAMESPACE}],
         }
@@ -77,27 +75,20 @@ def _last(metadata: Obj) -> Obj:
 def _nodes(host_label: str) -> Iterator[Obj]:
     labels = [HOST_LABEL, POOL_LABEL, host_label, BGP_LABEL, REMEDIATION]
     removable = [DESIRED_IMAGE, MGMT_PORT, CHASSIS_ID, GATEWAY_ANNOTATION]
-    own = f"k.startsWith('dpu.openshift.io/') || k in {_cel([DESIRED_CONFIG, DPU_HOST_ADDR, NO_SCALE_DOWN])}"
+    own = f"k.startsWith('dpu.openshift.io/') || k in {cel([DESIRED_CONFIG, DPU_HOST_ADDR, NO_SCALE_DOWN])}"
     desired = f"metadata.?annotations[?'{DESIRED_CONFIG}'].orValue('')"
-    taints = "spec.?taints.orValue([])"
-    ours = f"t.key == '{HOST_LABEL}' && t.effect == 'NoSchedule'"
-    fixed = ("metadata.?ownerReferences", "metadata.?finalizers", "spec.?providerID", "spec.?podCIDRs")
     rules = {
-        "may not change control plane nodes": f"!{_map('oldObject', 'labels')}.exists(k, k in {_cel(CONTROL_PLANE)})",
-        "may change only the labels of hosts": _changes_only("labels", f"k in {_cel(labels)}"),
-        "may change only the annotations of hosts": _changes_only("annotations", own, f"k in {_cel(removable)}"),
+        "may not change control plane nodes": limits.is_worker(),
+        "may change only the labels of hosts": changes_only("labels", f"k in {cel(labels)}"),
+        "may change only the annotations of hosts": changes_only("annotations", own, f"k in {cel(removable)}"),
         f"may assign only a configuration of the pools worker and {POOL}": (
             f"object.{desired} == oldObject.{desired} || "
             f"object.{desired}.matches('^rendered-(worker|{POOL})-[0-9a-f]+$')"
         ),
-        "may change only the taint of hosts": (
-            f"object.{taints}.filter(t, !({ours})) == oldObject.{taints}.filter(t, !({ours}))"
-        ),
-        "may not change a node's owners, provider or networks": " && ".join(
-            f"object.{path} == oldObject.{path}" for path in fixed
-        ),
+        "may change only the taints of hosts": limits.changes_only_taints(f"{limits.HOST_TAINT} || {limits.UNSERVED}"),
+        "may not change a node's owners, provider or networks": limits.unchanged(*limits.NODE_IDENTITY),
     }
-    yield from _bound(_policy("nodes", [kinds.NODE], ["UPDATE"], rules))
+    yield from bound(_policy("nodes", [kinds.NODE], ["UPDATE"], rules))
 
 
 def _cards() -> Iterator[Obj]:
@@ -109,15 +100,15 @@ def _cards() -> Iterator[Obj]:
         ),
         "may only divide the virtual functions of hosts": (
             # The SR-IOV operator's webhook adds the defaults of priority and isRdma.
-            f"object.spec.all(k, k in {_cel([*fields, 'priority', 'isRdma'])}) && object.spec.deviceType == 'netdevice'"
+            f"object.spec.all(k, k in {cel([*fields, 'priority', 'isRdma'])}) && object.spec.deviceType == 'netdevice'"
         ),
     }
-    yield from _bound(_policy("cards", [kinds.SRIOV_POLICY], ["CREATE", "UPDATE"], rules))
+    yield from bound(_policy("cards", [kinds.SRIOV_POLICY], ["CREATE", "UPDATE"], rules))
 
 
 def _admission() -> Iterator[Obj]:
     users = f"r.resources == ['users'] && r.resourceNames.all(n, n.startsWith('{node_user('')}'))"
-    groups = f"r.resources == ['groups'] && r.resourceNames == {_cel(GROUPS)}"
+    groups = f"r.resources == ['groups'] && r.resourceNames == {cel(GROUPS)}"
     rules = {
         "may only let the DPUs act as kubelets": (
             "!has(object.aggregationRule) && object.metadata.?labels == oldObject.metadata.?labels && "
@@ -125,7 +116,7 @@ def _admission() -> Iterator[Obj]:
             f"size(r.resourceNames) > 0 && (({users}) || ({groups})))"
         )
     }
-    yield from _bound(_policy("admission", [kinds.CLUSTER_ROLE], ["UPDATE"], rules))
+    yield from bound(_policy("admission", [kinds.CLUSTER_ROLE], ["UPDATE"], rules))
     # A policy can't look up a Node, but it can be evaluated once for each Node that its binding selects.
     user = f"'{node_user('')}' + params.metadata.name"
     rules = {"may not admit a control plane node": f"!object.rules.exists(r, ({user}) in r.?resourceNames.orValue([]))"}
@@ -133,7 +124,7 @@ def _admission() -> Iterator[Obj]:
     policy["spec"]["paramKind"] = {"apiVersion": "v1", "kind": "Node"}
     yield policy
     for label in CONTROL_PLANE:
-        binding = _binding(policy, f"{MANAGER}-{label.partition('/')[2]}")
+        binding = limits.binding(policy, f"{MANAGER}-{label.partition('/')[2]}")
         selector = {"matchExpressions": [{"key": label, "operator": "Exists"}]}
         binding["spec"]["paramRef"] = {"selector": selector, "parameterNotFoundAction": "Allow"}
         yield binding
@@ -146,13 +137,13 @@ def _verification(labels: Mapping[str, str]) -> Iterator[Obj]:
             f"(object == null ? oldObject : object).metadata.name.startsWith('{prefix}')"
         ),
         "may create only restricted namespaces, with the labels of a verification": (
-            f"object == null || ({_cel(metadata['labels'])}.all(k, object.metadata.?labels[?k] == "
-            f"optional.of({_cel(metadata['labels'])}[k])) && {_map('object', 'labels')}.all(k, "
-            f"k in {_cel([*metadata['labels'], 'kubernetes.io/metadata.name'])}) && "
-            f"{_map('object', 'annotations')}.all(k, k in {_cel(list(metadata['annotations']))}))"
+            f"object == null || ({cel(metadata['labels'])}.all(k, object.metadata.?labels[?k] == "
+            f"optional.of({cel(metadata['labels'])}[k])) && {keys('object', 'labels')}.all(k, "
+            f"k in {cel([*metadata['labels'], 'kubernetes.io/metadata.name'])}) && "
+            f"{keys('object', 'annotations')}.all(k, k in {cel(list(metadata['annotations']))}))"
         ),
     }
-    yield from _bound(_policy("namespaces", [kinds.NAMESPACE], ["CREATE", "DELETE"], rules))
+    yield from bound(_policy("namespaces", [kinds.NAMESPACE], ["CREATE", "DELETE"], rules))
     rules = {
         f"may create objects only in the namespaces {prefix}*": f"request.namespace.startsWith('{prefix}')",
         "may not claim external addresses": (
@@ -161,55 +152,8 @@ def _verification(labels: Mapping[str, str]) -> Iterator[Obj]:
         ),
     }
     created = [kinds.POD, kinds.SERVICE, kinds.SERVICE_ACCOUNT, kinds.NETWORK_POLICY]
-    yield from _bound(_policy("verification", created, ["CREATE"], rules))
-
-
-def _changes_only(field: str, writable: str, removable: str = "false") -> str:
-    """Return an expression that holds if each changed key `k` of a map is writable, or was removable."""
-    new, old = _map("object", field), _map("oldObject", field)
-    return (
-        f"{new}.all(k, {writable} || oldObject.metadata.?{field}[?k] == object.metadata.?{field}[?k]) && "
-        f"{old}.all(k, {writable} || {removable} || k in {new})"
-    )
-
-
-def _map(obj: str, field: str) -> str:
-    return f"{obj}.metadata.?{field}.orValue({{}})"
-
-
-def _cel(value: Collection[str]) -> str:
-    return json.dumps(value)
+    yield from bound(_policy("verification", created, ["CREATE"], rules))
 
 
 def _policy(name: str, covered: Sequence[Kind], operations: Sequence[str], rules: Mapping[str, str]) -> Obj:
-    """Return a policy for the operator's account. `rules` maps each message to its expression."""
-    resources = [
-        {"apiGroups": [kind.group], "apiVersions": ["*"], "operations": list(operations), "resources": [kind.plural]}
-        | {"scope": "*"}
-        for kind in covered
-    ]
-    spec = {
-        "failurePolicy": "Fail",
-        "matchConstraints": {**MATCH_DEFAULTS, "resourceRules": resources},
-        "matchConditions": [{"name": "is-the-operator", "expression": f"request.userInfo.username == '{USER}'"}],
-        "validations": [{"expression": rule, "message": f"The DPU operator {text}."} for text, rule in rules.items()],
-    }
-    metadata = _meta(f"{MANAGER}-{name}")
-    return {"apiVersion": _ADMISSION, "kind": "ValidatingAdmissionPolicy", "metadata": metadata, "spec": spec}
-
-
-def _bound(policy: Obj) -> tuple[Obj, Obj]:
-    return policy, _binding(policy, policy["metadata"]["name"])
-
-
-def _binding(policy: Obj, name: str) -> Obj:
-    spec = {"policyName": policy["metadata"]["name"], "validationActions": ["Deny"]}
-    return {"apiVersion": _ADMISSION, "kind": "ValidatingAdmissionPolicyBinding", "metadata": _meta(name), "spec": spec}
-
-
-def _meta(name: str, namespace: str | None = None) -> Obj:
-    return {
-        "name": name,
-        **({"namespace": namespace} if namespace else {}),
-        "labels": {MANAGED_BY_LABEL: FIELD_MANAGER},
-    }
+    return limits.policy(f"{MANAGER}-{name}", covered, operations, rules)

@@ -9,6 +9,7 @@ from dpu_operator.commands.hosts import consent
 from dpu_operator.commands.hosts.hosts import protected
 from dpu_operator.commands.hosts.options import ManifestsOptions
 from dpu_operator.hosts.plan import tenant_objects, virtual_functions
+from dpu_operator.hosts.plan.account_policies import MATCH_DEFAULTS
 from dpu_operator.hosts.plan.changes import NeededChange
 from dpu_operator.hosts.plan.names import OFFLOAD_REF, SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.settings import HostsSettings
@@ -66,5 +67,5 @@ def _settings(options: ManifestsOptions, settings: HostsSettings) -> Iterator[Ob
     if minor and virtual_functions.has_policies(minor):
         for each in virtual_functions.policies(options.host_label):
             if constraints := each["spec"].get("matchConstraints"):
-                each["spec"]["matchConstraints"] = consent.MATCH_DEFAULTS | constraints
+                each["spec"]["matchConstraints"] = MATCH_DEFAULTS | constraints
             yield each

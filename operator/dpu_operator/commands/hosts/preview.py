@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator
 
 from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
-from dpu_operator.commands.hosts.consent import USER
 from dpu_operator.commands.hosts.options import PreviewOptions
 from dpu_operator.hosts import maintainer, observer
+from dpu_operator.hosts.plan.account_policies import USER
 from dpu_operator.hosts.plan.agenda import Agenda, PassResult
 from dpu_operator.hosts.plan.schedule import Direction, Move
 from dpu_operator.hosts.plan.settings import HostsSettings

@@ -10,6 +10,8 @@ import enum
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from dpu_operator.hosts.plan import account_policies as limits
+from dpu_operator.hosts.plan.account_policies import metadata
 from dpu_operator.hosts.plan.admission import impersonation_rules
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.kinds import (
@@ -29,17 +31,19 @@ from dpu_operator.model.kinds import (
 from dpu_operator.model.objects import (
     ACCOUNTS_NAMESPACE,
     DPUS_ACCOUNT,
-    FIELD_MANAGER,
-    MANAGED_BY_LABEL,
     OPERATOR_ACCOUNT,
+    TAINTED_BY,
+    UNSERVED_TAINT,
 )
 
 MAINTENANCE = "dpu-operator-maintenance"
 """The name of the roles that allow the operator to drain hosts."""
+TAINTS = "dpu-operator-taints"
+"""The name of the roles that allow the operator to taint hosts, and of the policy that limits them to that."""
 WATCH = ("list", "watch")
 """The verbs that a watch needs."""
 READ = ("get", "list")
-"""For objects that are not watched: the operator gets a few, and `status` lists all."""
+"""For objects that are not watched: they are listed, or read by name where that is enough."""
 
 _RBAC = "rbac.authorization.k8s.io"
 
@@ -69,6 +73,10 @@ class Purpose:
     sriov_namespace: str = ""
     maintenance: bool = False
     """Whether the operator drains hosts before their DPUs go down."""
+    taints: bool = False
+    """Whether it taints hosts that are not served."""
+    has_policies: bool = True
+    """Whether the tenant has ValidatingAdmissionPolicies."""
     token_renewal: bool = True
     """Whether the operator may request tokens for both accounts."""
 
@@ -83,6 +91,7 @@ def objects(purpose: Purpose) -> list[Obj]:
         *_operator(purpose),
         *_pods(purpose),
         *maintenance,
+        *(_taints(limited=purpose.has_policies) if purpose.taints else ()),
     ]
 
 
@@ -114,14 +123,30 @@ def _maintenance() -> list[Obj]:
         _rule(POD, ("create",), subresource="eviction"),
         _rule(NODE_MAINTENANCE, (*WATCH, "create", "delete")),
     ]
-    events = [_rule(EVENT, ("create",))]
+    return _with_events(MAINTENANCE, rules)
+
+
+def _taints(*, limited: bool) -> list[Obj]:
+    """Return the roles for taints, after their policy. Drains and `spec.hosts` may evict pods, and need to do more."""
+    drains = "authorizer.group('').resource('pods').subresource('eviction').check('create').allowed()"
+    rest = limits.unchanged("metadata.?labels", "spec.?unschedulable", *limits.NODE_IDENTITY)
+    annotations = limits.changes_only("annotations", f"k == '{TAINTED_BY}'")
+    only_ours = limits.changes_only_taints(limits.UNSERVED)
+    rules = {
+        f"may change only the taint {UNSERVED_TAINT} of workers": (
+            f"({limits.is_worker()} && {only_ours} && {annotations} && {rest}) || {drains}"
+        )
+    }
+    policy = limits.bound(limits.policy(TAINTS, [NODE], ["UPDATE"], rules)) if limited else ()
+    return [*policy, *_with_events(TAINTS, [_rule(NODE, ("patch",))])]
+
+
+def _with_events(name: str, rules: list[Obj]) -> list[Obj]:
+    """Return a ClusterRole of the operator with these rules, a Role for Events on Nodes, and their bindings."""
     return [
         obj
-        for namespace, each in ((None, rules), ("default", events))
-        for obj in (
-            _role(MAINTENANCE, namespace, each),
-            _binding(MAINTENANCE, namespace, MAINTENANCE, account=OPERATOR_ACCOUNT),
-        )
+        for namespace, each in ((None, rules), ("default", [_rule(EVENT, ("create",))]))
+        for obj in (_role(name, namespace, each), _binding(name, namespace, name, account=OPERATOR_ACCOUNT))
     ]
 
 
@@ -155,29 +180,24 @@ def _rule(kind: Kind, verbs: Sequence[str], names: Sequence[str] = (), *, subres
     return {"apiGroups": [kind.group], "resources": [resource], **limit, "verbs": list(verbs)}
 
 
-def _meta(name: str, namespace: str | None = None) -> Obj:
-    where = {"namespace": namespace} if namespace else {}
-    return {"name": name, **where, "labels": {MANAGED_BY_LABEL: FIELD_MANAGER}}
-
-
 def _namespace() -> Obj:
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": _meta(ACCOUNTS_NAMESPACE)}
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata(ACCOUNTS_NAMESPACE)}
 
 
 def _account(name: str) -> Obj:
-    return {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _meta(name, ACCOUNTS_NAMESPACE)}
+    return {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata(name, ACCOUNTS_NAMESPACE)}
 
 
 def _role(name: str, namespace: str | None, rules: list[Obj]) -> Obj:
     kind = "Role" if namespace else "ClusterRole"
-    return {"apiVersion": f"{_RBAC}/v1", "kind": kind, "metadata": _meta(name, namespace), "rules": rules}
+    return {"apiVersion": f"{_RBAC}/v1", "kind": kind, "metadata": metadata(name, namespace), "rules": rules}
 
 
 def _binding(name: str, namespace: str | None, role: str, *, account: str = "") -> Obj:
     return {
         "apiVersion": f"{_RBAC}/v1",
         "kind": "RoleBinding" if namespace else "ClusterRoleBinding",
-        "metadata": _meta(name, namespace),
+        "metadata": metadata(name, namespace),
         "roleRef": {"apiGroup": _RBAC, "kind": "Role" if namespace else "ClusterRole", "name": role},
         "subjects": [{"kind": "ServiceAccount", "name": account or name, "namespace": ACCOUNTS_NAMESPACE}],
     }

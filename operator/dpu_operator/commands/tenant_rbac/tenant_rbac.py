@@ -23,6 +23,7 @@ from dpu_operator.observe.once import find
 from dpu_operator.observe.scope import REQUIRED
 from dpu_operator.plan.compose import OPTIONAL_OBJECTS
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.nodes.mapping import map_nodes
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABLE, override_variables
 from dpu_operator.plan.nodes.variables import NODE_ENV, assignments
@@ -33,6 +34,8 @@ from dpu_shared import console
 from dpu_shared.errors import UserError
 
 _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
+_POLICIES_SINCE = (4, 17)
+"""The first release with ValidatingAdmissionPolicies (Kubernetes 1.30)."""
 
 
 def main(options: RbacOptions) -> int:
@@ -115,6 +118,8 @@ def build_purpose(
         nodes=sorted(nodes),
         sriov_namespace=SRIOV_NAMESPACE if card_macs else "",
         maintenance=maintenance,
+        taints=MaintenanceSettings.from_spec(config["spec"]).taint_hosts,
+        has_policies=minor is None or minor >= _POLICIES_SINCE,
         token_renewal=token_renewal,
     )
 

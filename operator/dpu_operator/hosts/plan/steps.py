@@ -21,7 +21,7 @@ from dpu_operator.hosts.plan.state import (
 )
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.objects import HOST_LABEL, TAINTED_BY, UNSERVED_TAINT
 from dpu_operator.model.reasons import Course
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, is_held
@@ -129,8 +129,10 @@ def begin(host: HostState, progress: HostProgress, annotations: Obj | None = Non
 def finish(host: HostState, progress: HostProgress, *, keep_taint: bool, annotations: Obj | None = None) -> Action:
     """Return the last step, which records the result and undoes the rest of `begin`."""
     keep_cordon = KEEP_CORDON in host.annotations
-    spec = {"unschedulable": keep_cordon or None, "taints": [*_other_taints(host), *([TAINT] if keep_taint else [])]}
-    cleared, labels = [KEEP_CORDON, EMPTIED_FOR, UNVERIFIED, FAILED_CHECKS, FAILURE], {}
+    # The operator removes its own taint when a transition begins, but a take-back also works without an operator.
+    others = [taint for taint in _other_taints(host) if dig(taint, "key") != UNSERVED_TAINT]
+    spec = {"unschedulable": keep_cordon or None, "taints": [*others, *([TAINT] if keep_taint else [])]}
+    cleared, labels = [KEEP_CORDON, EMPTIED_FOR, UNVERIFIED, FAILED_CHECKS, FAILURE, TAINTED_BY], {}
     if EXCLUDED in host.annotations and not is_held(host.node):
         cleared, labels = [*cleared, EXCLUDED], {REMEDIATION: None}
     optional = (

@@ -49,6 +49,7 @@ from dpu_operator.model.clusters import (
     InfraCluster,
     LinkState,
     Seen,
+    TaintPermission,
     TenantCluster,
     TenantKey,
     TenantLink,
@@ -69,7 +70,7 @@ from dpu_operator.observe.watches.permission_check import PermissionCheck
 from dpu_operator.observe.watches.starting_pods import StartingPods
 from dpu_operator.observe.watches.tenant import ONLY_SHOWN, TenantWatches
 from dpu_operator.plan.cluster_identity import cluster_id, is_expected, recorded_id, tenant_id
-from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
+from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds, host_taints_applied
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import kubeconfig_name
 from dpu_operator.registry.resolver import Resolver
@@ -139,6 +140,7 @@ class ResourceWatches:
             DpuPermissions(), on_change=notify, check=dpu_permissions.read, interval=dpu_permissions.CHECK_INTERVAL
         )
         self._drain_permissions = PermissionCheck(DrainPermissions(), on_change=notify, check=drain_permissions.read)
+        self._taint_permission = PermissionCheck(TaintPermission(), on_change=notify, check=drain_permissions.try_taint)
         self._dpu_cluster = PermissionCheck(
             dpu_cluster.Comparison(), on_change=functools.partial(on_tenant, None, None), check=dpu_cluster.compare
         )
@@ -280,6 +282,8 @@ class ResourceWatches:
             self._drain_permissions.want(self.tenant.access, forbidden | self.tenant.drains.refused)
         else:
             self._drain_permissions.want(None, None)
+        label = plan.taints_nodes_with
+        self._taint_permission.want(self.tenant.access if self.tenant and label else None, label)
         if self.tenant is not None:
             self.tenant.watch_account()
             self.tenant.want(plan.tenant_keys)
@@ -312,11 +316,8 @@ class ResourceWatches:
             return max(0.0, SYNC_TIMEOUT - (now - max(self._tenant_since, listed)))
         if not self._dpu_cluster.settled:
             return max(0.0, SYNC_TIMEOUT - (now - self._dpu_cluster.requested_at))
-        pending = [
-            each.requested_at
-            for each in (self._pod_permissions, self._drain_permissions, tenant.drains, tenant.leases)
-            if not each.settled
-        ]
+        checks = (self._pod_permissions, self._drain_permissions, self._taint_permission, tenant.drains, tenant.leases)
+        pending = [each.requested_at for each in checks if not each.settled]
         if to_report and pending:
             return max(0.0, SYNC_TIMEOUT - (now - max(pending)))
         return 0.0
@@ -357,6 +358,7 @@ class ResourceWatches:
             card_macs=now.card_macs or before.card_macs,
             networks=now.networks if self.tenant.attachments.settled else before.networks,
             drain_permissions=self._drain_permissions.of(self.tenant.access),
+            taint_permission=self._taint_permission.of(self.tenant.access),
             starting_pods=self._starting_pods.found,
         )
 
@@ -440,11 +442,11 @@ class ResourceWatches:
             self.tenant.nodes.wrote(step.ref, obj)
 
     def tenant_access(self, infra: InfraCluster) -> Access | None:
-        """Return access for uncordoning hosts, or None if none can be drained or the kubeconfig is unusable.
+        """Return access for restoring hosts, or None if none can be drained or tainted, or the kubeconfig is unusable.
 
-        Deleting the namespace also deletes the kubeconfig, so the last known one is then used to uncordon the hosts.
+        Deleting the namespace also deletes the kubeconfig, so the last known one is then used to restore the hosts.
         """
-        if not _drains_hosts(self.config):
+        if not (_drains_hosts(self.config) or host_taints_applied.is_used(self.config)):
             return None
         terminating = text_at(infra.namespace_object.object, "metadata", "deletionTimestamp")
         last = self._last_access if terminating else None
@@ -452,7 +454,7 @@ class ResourceWatches:
 
     async def close_tenant(self) -> None:
         """Stop the tenant's watches and checks. The last known state is kept until `refresh` restarts them."""
-        checks = (self._pod_permissions, self._drain_permissions, self._dpu_cluster)
+        checks = (self._pod_permissions, self._drain_permissions, self._taint_permission, self._dpu_cluster)
         await asyncio.gather(*(check.close() for check in checks), self._starting_pods.close())
         for check in checks:
             check.want(None, None)

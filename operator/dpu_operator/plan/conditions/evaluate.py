@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from dpu_operator.model.clusters import Evaluated
+from dpu_operator.model.clusters import Evaluated, Visibility
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
@@ -10,6 +10,7 @@ from dpu_operator.plan.conditions import (
     drain_gate_ready,
     host_drain_proceeds,
     host_pods_connected,
+    host_taints_applied,
     hosts_configured,
     machine_config_applied,
     nodes_mapped,
@@ -23,6 +24,8 @@ from dpu_operator.plan.conditions import (
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.health import drains, host_pods, mapping, records
 from dpu_operator.plan.health.findings import Findings
+from dpu_operator.plan.maintenance import taints as host_taints
+from dpu_operator.plan.maintenance.taints import Taints
 
 
 class Evaluation(NamedTuple):
@@ -32,6 +35,7 @@ class Evaluation(NamedTuple):
     """In the order in which they are shown."""
     records: Evaluated[Health]
     findings: Findings
+    taints: Taints | None
 
 
 def evaluate(situation: Situation) -> Evaluation:
@@ -60,11 +64,16 @@ def evaluate(situation: Situation) -> Evaluation:
         conditions.append(drain_gate_ready.condition(infra, maintenance, missing_gates))
     if maintenance:  # also while hosts are still held after drains were switched off
         conditions.append(host_drain_proceeds.condition(tenant, in_progress.values()))
+    taints = host_taints.evaluate(infra, tenant, health)
+    if tenant.nodes_visibility is not Visibility.PRESENT and host_taints_applied.may_have_taints(infra.config):
+        taints = Taints(known=False)  # also if taintHosts has been switched off, so that a deletion knows of them
+    if taints:
+        conditions.append(host_taints_applied.condition(infra, tenant, taints))
     if any(record.fact(Subject.PODS) for record in health):
         conditions.append(host_pods_connected.condition(health))
     serving = ovnkube_ready.ready_pods(situation.daemon_set, infra.owner, situation.waits)
     overall = summary.summary(conditions, infra.conditions, infra.now, serving=serving, records=health)
-    return Evaluation((*conditions, *overall), health, findings)
+    return Evaluation((*conditions, *overall), health, findings, taints)
 
 
 def _missing_gates(situation: Situation) -> dict[str, Fact]:

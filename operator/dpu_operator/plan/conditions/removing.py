@@ -6,16 +6,18 @@ from dataclasses import dataclass
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import DAEMON_SET, Obj
+from dpu_operator.model.objects import UNSERVED_TAINT
 from dpu_operator.model.planned import Delete, Patch, Truth
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
+from dpu_operator.plan.conditions.host_taints_applied import may_have_taints
 from dpu_operator.plan.conditions.machine_config_applied import absent
 from dpu_operator.plan.delivery import agent_daemonset, pool_stall, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, pool_name
 from dpu_operator.plan.delivery.machineconfig import machine_config_name, ref_of
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION, skips_wait
+from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION, is_namespace_terminating, skips_wait
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,19 @@ def hosts_wait(infra: InfraCluster, held: Sequence[str]) -> str:
         return ""
     them = listed(held)
     return f"The MachineConfig is removed from the DPUs, but these hosts are still cordoned: {them}.{_skip_hint(infra)}"
+
+
+def taints_wait(infra: InfraCluster) -> str:
+    """Return the message for a deletion that could not restore the hosts, or '' if none is known to be tainted.
+
+    A terminating namespace takes the kubeconfig and the operator's permissions with it, so waiting would not help.
+    """
+    if not may_have_taints(infra.config) or skips_wait(infra) or is_namespace_terminating(infra):
+        return ""
+    return (
+        f"Hosts may still have the taint {UNSERVED_TAINT}, and the tenant is unreachable or rejects its removal. "
+        f"Retrying.{_skip_hint(infra)} Then remove the taint yourself."
+    )
 
 
 def gates_wait(deletions: Sequence[Delete], opened: Sequence[Patch]) -> str:

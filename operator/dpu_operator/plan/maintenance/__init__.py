@@ -5,5 +5,6 @@ DPU until its host is empty. `cases` collects the state of each DPU and host fro
 stage from that state, `steps` turns the stages into writes, and `host_drains` adds all that to the plan. All state is
 kept on Kubernetes objects, so a restarted operator continues where the last one stopped. `reboots` handles pods that
 lost their network because a DPU rebooted without a drain. A host that still has its own network is drained for its
-hand-over instead, and the operator only passes that on to the agent.
+hand-over instead, and the operator only passes that on to the agent. `taints` keeps pods off a host whose DPU has
+failed.
 """

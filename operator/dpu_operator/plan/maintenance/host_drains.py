@@ -15,6 +15,7 @@ from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.maintenance import cases, gate, settings
 from dpu_operator.plan.maintenance import reboots as recreating
 from dpu_operator.plan.maintenance import steps as host_steps
+from dpu_operator.plan.maintenance import taints as host_taints
 from dpu_operator.plan.maintenance.reboots import Reboots
 from dpu_operator.plan.nodes.mapping import Assignment
 from dpu_shared.errors import UserError
@@ -78,23 +79,41 @@ def skips_wait(infra: InfraCluster) -> bool:
 
 
 def _drains_hosts(infra: InfraCluster) -> bool:
-    return settings.MaintenanceSettings.from_spec(infra.spec).drain_hosts and not _namespace_terminating(infra)
+    return settings.MaintenanceSettings.from_spec(infra.spec).drain_hosts and not is_namespace_terminating(infra)
 
 
-def _namespace_terminating(infra: InfraCluster) -> bool:
+def is_namespace_terminating(infra: InfraCluster) -> bool:
     """Return whether the namespace is being deleted. The kubeconfig goes with it, and drain gates would block that."""
     return bool(text_at(infra.namespace_object.object, "metadata", "deletionTimestamp"))
 
 
 def host_work(
-    infra: InfraCluster, tenant: TenantCluster, drains: cases.Maintenance | None, reboots: Reboots | None = None
+    infra: InfraCluster,
+    tenant: TenantCluster,
+    drains: cases.Maintenance | None,
+    reboots: Reboots | None = None,
+    taints: host_taints.Taints | None = None,
 ) -> HostWork | None:
-    """Return the steps that drain and restore hosts, and evict pods that lost their network in a DPU's reboot.
+    """Return the steps that taint, drain and restore hosts, and evict pods that lost their network in a DPU's reboot.
 
     In a terminating namespace, undo everything immediately: the kubeconfig and the operator's permissions are about to
     be deleted.
     """
-    if _namespace_terminating(infra):
+    if infra.deleting or is_namespace_terminating(infra):
+        tainting = host_taints.remove_all(infra.owner, tenant.nodes)
+    else:
+        tainting = tuple(host_taints.steps(infra, taints)) if taints else ()
+    work = _drain_work(infra, tenant, drains, reboots)
+    if taints is None and not tainting:
+        return work
+    work = work or HostWork(needs_permissions=False)
+    return dataclasses.replace(work, steps=(*tainting, *work.steps))
+
+
+def _drain_work(
+    infra: InfraCluster, tenant: TenantCluster, drains: cases.Maintenance | None, reboots: Reboots | None
+) -> HostWork | None:
+    if is_namespace_terminating(infra):
         if drains is None:
             return None
         back = host_steps.restore_all_hosts(infra.owner, tenant.nodes, tenant.maintenances or ())

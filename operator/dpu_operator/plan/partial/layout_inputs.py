@@ -10,6 +10,7 @@ from dpu_operator.model.changes import Changes
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import labels_of, map_at, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.objects import TAINTED_BY
 from dpu_operator.plan.delivery.conflict import claim_of
 from dpu_operator.plan.health.hosts import sibling_dpus
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
@@ -24,6 +25,7 @@ _IGNORED_TENANT_FIELDS = (
     "host_pods",
     "starting_pods",
     "drain_permissions",
+    "taint_permission",
     "maintenances",
     "refusals",
 )
@@ -31,7 +33,7 @@ _STATE_ANNOTATIONS = (
     "machineconfiguration.openshift.io/",
     node_report.PREFIX, node_report.TENANT_API, node_report.CLOCK_OFFSET, node_report.UPLINK_MTU,
     node_report.BRIDGE_MTU, node_report.HOST_DRAINED, reboots.PODS_CHECKED, cases.HELD_FOR, steps.CORDONED_BEFORE,
-    steps.EXCLUDED, pods.DRAINED_SINCE, node_report.UPLINK_PORT,
+    steps.EXCLUDED, pods.DRAINED_SINCE, node_report.UPLINK_PORT, TAINTED_BY,
 )  # fmt: skip
 """Prefixes of the Node annotations that report state, and do not affect the layout."""
 

@@ -13,6 +13,7 @@ from dpu_operator.model.health import Health
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.maintenance.cases import held_for, takes_slot
+from dpu_operator.plan.maintenance.taints import tainted_by
 from dpu_operator.plan.node_index import Nodes, indexed
 from dpu_operator.plan.partial import at_rest
 
@@ -35,7 +36,7 @@ class Selection:
         self._dpus = {host: dpu for dpu, host in self._hosts.items()}
         self._without_dpu = situation.hosts_without_dpu
         self._positions = {name_of(node): position for position, node in enumerate(tenant.nodes)}
-        self._held = {name_of(node) for node in tenant.nodes if takes_slot(node)}
+        self._held = {name_of(node) for node in tenant.nodes if takes_slot(node) or tainted_by(node)}
 
     @property
     def at_rest(self) -> AbstractSet[str]:

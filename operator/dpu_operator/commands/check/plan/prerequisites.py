@@ -9,6 +9,7 @@ from dpu_operator.model.clusters import (
     Evaluated,
     InfraCluster,
     RequiredPermissions,
+    TaintPermission,
     TenantCluster,
     Visibility,
 )
@@ -18,7 +19,7 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.observe.snapshot import OPERATOR, Installed
-from dpu_operator.plan.conditions import drain_gate_ready, nodes_mapped, tenant_credentials_valid
+from dpu_operator.plan.conditions import drain_gate_ready, host_taints_applied, nodes_mapped, tenant_credentials_valid
 from dpu_operator.plan.conditions.machine_config_applied import not_built, not_rendered, pool_problem
 from dpu_operator.plan.delivery import agent_daemonset, pool_state
 from dpu_operator.plan.delivery.conflict import conflict_problem
@@ -151,6 +152,17 @@ def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[Chec
     note = drain_gate_ready.queue_note(infra, pool_state.size(infra), settings.max_unavailable)
     message = f"The operator may drain hosts before their DPUs go down. {note}".strip()
     return [tenant_line("drains", CheckResult.OK, message)]
+
+
+def taint_lines(infra: InfraCluster, permission: TaintPermission) -> list[CheckLine]:
+    """Check the permission to taint hosts, if the resource enables that."""
+    if not MaintenanceSettings.from_spec(infra.spec).taint_hosts:
+        return []
+    if permission.refusal:
+        return [tenant_line("taints", CheckResult.MISSING, host_taints_applied.describe_refusal(permission.refusal))]
+    return [
+        tenant_line("taints", CheckResult.OK, "Nothing keeps the operator from tainting a host that is not served.")
+    ]
 
 
 def _mtu(members: Evaluated[Obj], tenant: TenantCluster) -> list[CheckLine]:

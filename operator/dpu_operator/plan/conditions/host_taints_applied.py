@@ -1,0 +1,58 @@
+"""The condition HostTaintsApplied: whether each host that is not served has its taint, and no other one."""
+
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import condition as condition_of
+from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.kinds import Obj
+from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.prose import listed
+from dpu_operator.model.reasons import Reason, known_reason
+from dpu_operator.plan.maintenance import taints as host_taints
+from dpu_operator.plan.maintenance.settings import MaintenanceSettings
+from dpu_operator.plan.maintenance.taints import NO_EXECUTE, TaintedHost, Taints
+
+TYPE = "HostTaintsApplied"
+_DESCRIBED = 3
+
+
+def condition(infra: InfraCluster, tenant: TenantCluster, taints: Taints) -> Condition:
+    """Report a rejected write, or else the tainted hosts. The records and Degraded have the causes."""
+    if not taints.known:
+        last = text_at(condition_of(infra.config, TYPE), "reason") or Reason.NO_TAINT
+        message = "The Nodes can't be read, so no taint is added or removed. The reason is the last known one."
+        return Condition(TYPE, Truth.UNKNOWN, known_reason(last), message)
+    hosts = [host for host in taints.hosts if host.wanted or host_taints.tainted_by(host.node)]
+    refused = next(filter(None, (tenant.refusals.get(step.ref.name) for step in host_taints.steps(infra, taints))), "")
+    if why := refused or tenant.taint_permission.refusal:
+        reason = Reason.TAINT_REFUSED if hosts else Reason.TAINT_NOT_PERMITTED
+        return Condition(TYPE, Truth.FALSE, reason, describe_refusal(why))
+    tainted = sorted((host for host in hosts if host.wanted), key=lambda host: not host.spared)
+    if not hosts:
+        return Condition(TYPE, Truth.TRUE, Reason.NO_TAINT, "No host is tainted.")
+    others = [name_of(host.node) for host in tainted[_DESCRIBED:]]
+    parts = [*map(_describe, tainted[:_DESCRIBED]), *([f"Also tainted: {listed(others, 20)}."] if others else ())]
+    return Condition(TYPE, Truth.TRUE, Reason.HOST_TAINTED, " ".join(parts) or "The last taints are being removed.")
+
+
+def describe_refusal(why: str) -> str:
+    return (
+        f"The tenant rejects the operator's taint ({why.rstrip('.')}). Run `dpu-operator add-tenant` again, or ask the "
+        "tenant's administrator to apply the output of `dpu-operator tenant-rbac`. With spec.hosts, also apply that of "
+        "`dpu-operator hosts manifests` again."
+    )
+
+
+def is_used(config: Obj) -> bool:
+    """Return whether `taintHosts` is enabled, or was enabled and may have left a taint behind."""
+    return MaintenanceSettings.from_spec(config["spec"]).taint_hosts or condition_of(config, TYPE) is not None
+
+
+def may_have_taints(config: Obj) -> bool:
+    """Return whether a host had a taint of this resource when the operator could last tell."""
+    return text_at(condition_of(config, TYPE), "reason") in (Reason.HOST_TAINTED, Reason.TAINT_REFUSED)
+
+
+def _describe(host: TaintedHost) -> str:
+    effect = "has its pods evicted" if NO_EXECUTE in host.wanted else "gets no new pods"
+    spared = f" Its pods stay, because {host.spared}." if host.spared else ""
+    return f"{name_of(host.node)} {effect}, because {host_taints.describe_cause(host)}.{spared}"
