@@ -91,6 +91,8 @@ class CardReport:
     """None if `flows` is, and from older agents."""
     members: tuple[Link, ...] = field(default=(), compare=False)
     """The card's ports that belong in the uplink, if that is a bond."""
+    pod_functions: int | None = field(default=None, compare=False)
+    """How many virtual functions connect the host's pods. None without OVN's bridge, and from older agents."""
 
     def to_document(self) -> dict[str, Any]:
         """Return the report as JSON data. Keys are added but never removed."""
@@ -101,6 +103,7 @@ class CardReport:
             "flows": asdict(self.flows) if self.flows else None,
             "hostFlows": asdict(self.host_flows) if self.host_flows else None,
             "members": [_link_document(member) for member in self.members],
+            "podFunctions": self.pod_functions,
         }
 
     def to_json(self) -> str:
@@ -138,6 +141,7 @@ def parse(text: str) -> CardReport | None:
             flows=None if flows is None else _flows(flows),
             host_flows=None if of_host is None else HostFlows(_flows(of_host["inbound"]), _flows(of_host["outbound"])),
             members=tuple(map(_link, _items(document.get("members", [])))),
+            pod_functions=None if document.get("podFunctions") is None else _count(document["podFunctions"]),
         )
     except (KeyError, TypeError, ValueError, RecursionError):
         return None

@@ -221,6 +221,7 @@ def test_checklist_reports_gaps_with_fixes(stage, tmp_path, capsys):
         "missing",
         "next image",
         "next hosts",
+        "functions",
     )
 
     def missing():

@@ -12,6 +12,7 @@ from dpu_operator.hosts.plan.schedule import Direction, Move
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.survey import Survey
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
+from dpu_operator.model.fields import name_of
 from dpu_operator.plan import with_hosts
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record
@@ -31,6 +32,7 @@ from tests.unit.operator.plan.health.faults import (
     host_ovnkube_crashes,
     patch_dpu,
     patch_host,
+    use_functions,
 )
 from tests.unit.operator.plan.maintenance.test_reboots import pod, rebooted
 from tests.unit.operator.plan.partial.simulation import CORDON, at
@@ -56,7 +58,8 @@ def rules(tmp_path):
 def series(world, *, firmware_fails, hosts=None):
     """Yield promtool input series for HOURS hours of this state, starting at time 0."""
     nodes = {ref.name: world.live(ref) for ref in world.nodes()}
-    text = Metrics(lambda: {NAME: Record(with_hosts(world.plan(), hosts))}, lambda: NOW, nodes.get).text().decode()
+    record = Record(with_hosts(world.plan(), hosts), host={name_of(node): node for node in world.tenant.nodes}.get)
+    text = Metrics(lambda: {NAME: record}, lambda: NOW, nodes.get).text().decode()
     for family in text_string_to_metric_families(text):
         for sample in family.samples:
             labels = ",".join(f'{key}="{value}"' for key, value in {**sample.labels, "namespace": SPACE}.items())
@@ -160,6 +163,8 @@ CASES = {
         lambda w: rebooted(w, {"dpu-host-0": (pod("web"),), "dpu-host-1": (), "dpu-host-2": ()}),
         {"DPUHostPodsCutOff": ("dpu-0",)},
     ),
+    "two hosts can't take the pods of a third": (lambda w: use_functions(w, 5), {"DPUHostsLackSpareFunctions": ("",)}),
+    "two hosts can take the pods of a third": (lambda w: use_functions(w, 4), {}),
     "there is no image of the release": (lambda w: set_release(w, "4.20.9"), {"DPUVersionSkew": ("",)}),
     "an uplink is down": (first_card(link="no carrier", flows=(0, 0)), {"DPUUplinkDown": ("dpu-0",)}),
     "a health reporter is in error": (first_card(fatal=True), {"DPUCardUnhealthy": ("dpu-0",)}),

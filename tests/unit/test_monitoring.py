@@ -33,8 +33,11 @@ def families():
     waiting = HostWork(waiting={("dpu-0", "dpu-host-0"): dt.datetime(2026, 1, 1, tzinfo=dt.UTC)})
     plan = dataclasses.replace(world.plan(), host_work=waiting, hosts=Agenda(Survey(HostsSettings())).report())
     faulty = card(fatal=True, outbound=(9, 0), p1="down")
-    node = node_with(dataclasses.replace(faulty, functions=faulty.functions + card(silent=True).functions), NOW)
-    text = Metrics(lambda: {"tenant-1/cluster": Record(plan)}, lambda: NOW, lambda _: node).text().decode()
+    functions = faulty.functions + card(silent=True).functions
+    node = node_with(dataclasses.replace(faulty, functions=functions, pod_functions=1), NOW)
+    plan = dataclasses.replace(plan, counts=dataclasses.replace(plan.counts, tainted={"dpu-host-0": "NoSchedule"}))
+    record = Record(plan, host=lambda _: {"status": {"allocatable": {"openshift.io/podvf": "7"}}})
+    text = Metrics(lambda: {"tenant-1/cluster": record}, lambda: NOW, lambda _: node).text().decode()
     found = re.findall(r"^(dpu_operator_\w+)\{(.*)\} ", text, re.MULTILINE)
     return {name: set(re.findall(r'(\w+)="', labels)) for name, labels in found}
 

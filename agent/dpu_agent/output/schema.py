@@ -128,6 +128,7 @@ class CardAnswer(TypedDict):
     flows: FlowsAnswer | None
     hostFlows: HostFlowsAnswer | None
     members: list[LinkAnswer]
+    podFunctions: int | None
     unseen: list[UnseenAnswer]
 
 

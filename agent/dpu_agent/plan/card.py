@@ -1,5 +1,7 @@
 """Combines the card's readings with the link states, which the observation keeps current through events."""
 
+from dataclasses import replace
+
 from dpu_agent.model.observation import EswitchMode, Flows, Netdev, Observation
 from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.bond import member_states
@@ -26,10 +28,24 @@ def card_report(observation: Observation, readings: CardReadings, flows: Flows |
             uplink = Link(found.name, "no carrier")
     config = observation.configuration.current or observation.configuration.last_good
     wanted = config is not None and config.hardware_offload is not Offload.DISABLED
+    report = CardReport(uplink, ports, readings.functions, members=members, pod_functions=_pod_functions(observation))
     if not (flows and wanted and can_offload):
-        return CardReport(uplink, ports, readings.functions, members=members)
-    counts = FlowCounts(flows.total, flows.offloaded)
-    return CardReport(uplink, ports, readings.functions, counts, flows.of_host, members)
+        return report
+    return replace(report, flows=FlowCounts(flows.total, flows.offloaded), host_flows=flows.of_host)
+
+
+def _pod_functions(observation: Observation) -> int | None:
+    """Count the representors on OVN's bridge. Tunnels and patch ports have a type.
+
+    ovnkube renames those of the host's own management ports (ovn-kubernetes, pkg/node/managementport).
+    """
+    bridge = (
+        next((each for each in observation.ovs.bridges if each.name == "br-int"), None) if observation.ovs else None
+    )
+    if bridge is None:
+        return None
+    interfaces = (interface for port in bridge.ports for interface in port.interfaces)
+    return sum(each.type in ("", "system") and not each.name.startswith("ovn-k8s-mp") for each in interfaces)
 
 
 def _link(found: Netdev, readings: CardReadings) -> Link:

@@ -165,6 +165,18 @@ spec:
           DPU {{ $labels.dpu }} of {{ $labels.resource }} rebooted while pods ran on its host. They have no network
           until they are recreated. `dpu-operator explain {{ $labels.dpu }}` shows how many, and how to recreate them.
         runbook: docs/troubleshooting.md#hostpodsconnected
+    - alert: DPUHostsLackSpareFunctions
+      expr: |
+        min by (namespace, resource) (dpu_operator_spare_virtual_functions) < 0
+      for: 1h
+      labels:
+        severity: warning
+      annotations:
+        summary: The hosts have too few free virtual functions to take over the pods of one host.
+        description: |
+          If a host of {{ $labels.resource }} is drained or loses its DPU, some of its pods stay Pending, and an upgrade
+          of the tenant can stall. `dpu-operator status` shows the functions of each host. Add functions or hosts.
+        runbook: docs/hosts.md#how-many-functions
     # The second part is for agents that have never reported. New DPUs have none until the MachineConfig is applied.
     - alert: DPUAgentSilent
       expr: |

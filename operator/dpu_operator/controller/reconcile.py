@@ -78,6 +78,7 @@ class Reconciler:
         self._hosts = HostsWorker(controller, view, on_change=self.wake)
         self._tokens = TokenRenewer(cluster, clock=controller.clock, wrote=self._wrote, on_change=self.wake)
         self.status = StatusWriter(cluster, self._throttle, clock=controller.clock, on_report=controller.news.set)
+        self.status.record.host = self.watches.tenant_node
         self.running = False
         self._deletion_plan: PlanFunction | None = None
         self._synced = False

@@ -22,6 +22,8 @@ UNSERVED_TAINT = "dpu.openshift.io/unserved"
 """The key of the taints on a host while its DPU does not serve it."""
 TAINTED_BY = "dpu.openshift.io/tainted-by"
 """On a host with those taints: `<namespace>/<name>` of the OVNKubeConfig that removes them."""
+POD_FUNCTIONS = "openshift.io/podvf"
+"""The resource by which a host offers virtual functions to its pods."""
 MELLANOX = "15b3"
 BLUEFIELDS = ("a2d6", "a2dc")
 """PCI devices: BlueField-2 and -3, as their hosts see them."""

@@ -179,6 +179,8 @@ class Counts:
     """The DPUs that need an administrator, each with the category of its problem."""
     without_dpu: tuple[str, ...] = ()
     """The hosts that no DPU serves."""
+    hosts: Mapping[str, str] = field(default_factory=dict)
+    """DPU → the host that depends on it."""
     unserved: int = 0
     """The number of hosts whose DPU does not serve them, or is silent."""
     tainted: Mapping[str, str] = field(default_factory=dict)

@@ -49,6 +49,7 @@ def count(situation: Situation, records: Evaluated[Health], taints: Taints | Non
         configured=agents.get(Reason.READY, 0),
         unwell={record.dpu: _category(record) for record in records if record.dpu and record.needs_administrator},
         without_dpu=tuple(record.host for record in records if not record.dpu),
+        hosts=situation.mapping.tenant_nodes,
         unserved=sum(record.service in UNSERVED for record in records),
         tainted={name_of(each.node): list(has)[-1] for each in hosts if (has := effects(each.node, infra.now))},
         updated=pool_state.progress(infra, infra.pool.object).done if infra.pool.object else 0,

@@ -19,6 +19,7 @@ from dpu_operator import __version__
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import TenantPlan
+from dpu_operator.plan.health import capacity
 from dpu_operator.plan.reports import REPORT_MAX_AGE, report_on
 from dpu_shared.card_report import CardReport, FunctionReport
 
@@ -41,6 +42,8 @@ class Record:
     done: int = 0
     failed: int = 0
     seconds: float = 0.0
+    host: Callable[[str], Obj | None] = lambda _name: None
+    """Returns a Node of the tenant as last seen."""
 
     def ended(self, seconds: float, *, failed: bool) -> None:
         """Count a finished reconcile."""
@@ -94,6 +97,7 @@ class _Resources(Collector):
         yield from _plans(plans)
         since = self._clock() - REPORT_MAX_AGE
         yield from _silent(plans, since)
+        yield from _capacity(records, self._node, self._clock())
         dpus = ((name, dpu) for name, plan in plans.items() for dpu in plan.counts.heard)
         yield from _cards({(name, dpu): card for name, dpu in dpus if (card := _current_card(self._node(dpu), since))})
 
@@ -224,6 +228,20 @@ def _silent(plans: Mapping[str, TenantPlan], since: dt.datetime) -> Iterable[Met
         "Time of a silent agent's last report, or else of its Node's creation. The 20 oldest for each resource.",
         ("resource", "dpu"),
         {(name, dpu): time.timestamp() for name, found in silent.items() for time, dpu in found[:NAMED]},
+    )
+
+
+def _capacity(records: Mapping[str, Record], node: Callable[[str], Obj | None], now: dt.datetime) -> Iterable[Metric]:
+    hosts = {
+        name: [capacity.of_host(node(dpu), record.host(host), now) for dpu, host in record.plan.counts.hosts.items()]
+        for name, record in records.items()
+        if record.plan
+    }
+    yield _gauge(
+        "spare_virtual_functions",
+        "The free virtual functions for pods if the largest host were drained. Absent with fewer than two hosts.",
+        ("resource",),
+        {(name,): left for name, each in hosts.items() if len(each) > 1 and (left := capacity.spare(each)) is not None},
     )
 
 

@@ -1,5 +1,6 @@
 """The card's annotation: its format, its limits, and which changes count as a new report."""
 
+import dataclasses
 import json
 
 import pytest
@@ -22,13 +23,14 @@ ANNOTATION = (
 def test_format_is_stable():
     written = json.loads(card(fatal=True).to_json())
     added = written.pop("hostFlows"), written.pop("members"), written["functions"][0].pop("silent")
+    assert written.pop("podFunctions") is None
     assert (written, added) == (json.loads(ANNOTATION), (None, [], False))
     assert parse(ANNOTATION).to_json() == card(fatal=True).to_json()
     assert parse(CardReport().to_json()) == CardReport()
 
 
 def test_added_keys_are_read_back():
-    written = card(outbound=(5, 0), silent=True, p1="down").to_json()
+    written = dataclasses.replace(card(outbound=(5, 0), silent=True, p1="down"), pod_functions=3).to_json()
     assert parse(written).to_json() == written
 
 
@@ -51,7 +53,7 @@ def test_malformed_card_is_dropped_and_keeps_the_state(text):
 
 
 @given(
-    st.sampled_from(["uplink", "ports", "functions", "flows", "hostFlows", "members"]),
+    st.sampled_from(["uplink", "ports", "functions", "flows", "hostFlows", "members", "podFunctions"]),
     st.recursive(
         st.none() | st.integers() | st.text(), lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner)
     ),

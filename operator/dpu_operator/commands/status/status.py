@@ -19,7 +19,7 @@ from dpu_shared import console
 
 PACE = 5.0
 """Seconds between two refreshes with --watch."""
-_COLUMNS = ("TENANT", "DPU", "HOST", "AGENT", "OVNKUBE", "LEASE", "HOST READY", "RELEASE", "WRONG")
+_COLUMNS = ("TENANT", "DPU", "HOST", "AGENT", "OVNKUBE", "LEASE", "HOST READY", "VFS", "RELEASE", "WRONG")
 
 
 def main(options: StatusOptions) -> int:
@@ -109,6 +109,7 @@ def _cells(tenant: TenantStatus, record: Health) -> tuple[str, ...]:
         return words.get(fact.state, otherwise) if fact else "-"
 
     agent = str(fact.reason) if (fact := record.fact(Subject.AGENT)) else ""
+    functions = tenant.functions.get(record.dpu, ())
     drained = any(fact.reason in (Reason.HOST_DRAINING, Reason.HOST_DRAINED) for fact in record.facts)
     return (
         tenant.name,
@@ -118,6 +119,7 @@ def _cells(tenant: TenantStatus, record: Health) -> tuple[str, ...]:
         word(Subject.OVNKUBE, "Ready", "?", "NotReady"),
         word(Subject.LEASE, "renewed", "-", "ended"),
         "drained" if drained else {True: "yes", False: "no", None: "?"}[tenant.nodes.get(record.host)],
+        "/".join("?" if each is None else str(each) for each in functions) if any(functions) else "-",
         tenant.releases.get(record.dpu) or "-",
         _wrong(record),
     )

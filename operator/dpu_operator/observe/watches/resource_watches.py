@@ -332,6 +332,9 @@ class ResourceWatches:
         """Return a tenant object, if it has been read with the current credential."""
         return self.tenant.object(key) if self.tenant else None
 
+    def tenant_node(self, name: str) -> Obj | None:
+        return self.tenant.nodes.get(name).object if self.tenant else None
+
     def tenant_cluster(self) -> TenantCluster:
         """Return a snapshot of the tenant. Anything not read yet is filled in from the previous watches."""
         before = _suspended(self._violation) if self._violation else self._before

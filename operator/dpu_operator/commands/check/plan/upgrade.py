@@ -4,13 +4,15 @@ import functools
 from collections.abc import Iterable, Sequence
 
 from dpu_operator.commands.check.plan import next_image
-from dpu_operator.commands.check.plan.prerequisites import tenant_line
+from dpu_operator.commands.check.plan.prerequisites import dpu_mapping, tenant_line
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
 from dpu_operator.model.fields import is_ready, name_of, text_at
 from dpu_operator.model.image_references import LookupNeeded
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.prose import counted, listed
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.health import capacity
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods.rollout import is_newer, is_rolling, max_unavailable, running_release
 from dpu_operator.plan.tenant.topology import (
@@ -26,6 +28,7 @@ from dpu_operator.plan.tenant.topology import (
 from dpu_operator.plan.tenant.updates import offered
 
 _LAST_CENTRAL = (4, 13)
+_NAMES = ("upgrade", "next image", "next hosts", "functions")
 
 
 def upgrade_lines(
@@ -44,11 +47,12 @@ def upgrade_lines(
     members = pool_state.members(infra.pool.object, infra.nodes)
     if detection.topology is None or minor_of(detection.version) is None:
         unknown = "This is checked once the tenant's release is known."
-        return [tenant_line(name, CheckResult.UNKNOWN, unknown) for name in ("upgrade", "next image", "next hosts")]
+        return [tenant_line(name, CheckResult.UNKNOWN, unknown) for name in _NAMES]
     return [
         tenant_line("upgrade", *_upgrade_path(infra, detection, tenant, release)),
         tenant_line("next image", *_image(infra, tenant, detection, release, unread)),
         tenant_line("next hosts", *_hosts(infra, members, release)),
+        tenant_line("functions", *_functions(infra, tenant, members)),
     ]
 
 
@@ -154,3 +158,24 @@ def _hosts(infra: InfraCluster, members: Evaluated[Obj], release: str) -> tuple[
         f"{pool_state.size(infra)} DPUs restart their ovnkube: one first, {then}, the next when the previous ones "
         f"serve their hosts. The rollout stops at the first DPU that fails. {unreadable}"
     ).rstrip()
+
+
+def _functions(infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Obj]) -> tuple[CheckResult, str]:
+    """Warn if the pods of a drained host would stay Pending. That stalls the upgrade only if they have a budget."""
+    mapped = dpu_mapping(infra, tenant, members).tenant_nodes
+    hosts = capacity.by_dpu(infra, tenant, mapped)
+    if not hosts:
+        return CheckResult.OK, "No host uses its DPU yet."
+    left = capacity.spare(hosts.values())
+    if left is None:
+        unknown = listed([mapped[dpu] for dpu, each in hosts.items() if None in each])
+        return CheckResult.UNKNOWN, f"The virtual functions of {unknown} are not known. See `dpu-operator status`."
+    if left >= 0:
+        return (
+            CheckResult.OK,
+            f"While any host is drained, the others have {counted(left, 'virtual function')} to spare.",
+        )
+    return CheckResult.OK, (
+        f"Warning: while a host is drained, up to {counted(-left, 'pod')} will find no virtual function on another one. "
+        "If those have a PodDisruptionBudget, the upgrade stalls. Scale them down first, or add functions or hosts."
+    )

@@ -16,7 +16,8 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import host_drain_proceeds, host_pods_connected
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.health import findings, records
+from dpu_operator.plan.health import capacity, findings, records
+from dpu_operator.plan.health.capacity import Capacity
 from dpu_operator.plan.health.causes import independent
 from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.node_index import indexed
@@ -38,6 +39,8 @@ class TenantStatus:
     """The release that each DPU runs, which may be older than that of the DaemonSet."""
     nodes: Mapping[str, bool] = field(default_factory=dict)
     """Whether each node of the tenant cluster is Ready."""
+    functions: Mapping[str, Capacity] = field(default_factory=dict)
+    """The virtual functions of each DPU's host, if that depends on it."""
 
     @property
     def dpus(self) -> list[Health]:
@@ -67,7 +70,8 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     known = dataclasses.replace(known, current=infra.operator_running is True)
     health = records.evaluate(infra, tenant, mapping=mapping, waits=waits, conditions=conditions, findings=known)
     nodes = {name_of(node): is_ready(node) for node in tenant.nodes}
-    return TenantStatus(infra.owner, (*unread(infra), *troubles(infra)), health, releases(infra), nodes)
+    functions = capacity.by_dpu(infra, tenant, mapping.tenant_nodes)
+    return TenantStatus(infra.owner, (*unread(infra), *troubles(infra)), health, releases(infra), nodes, functions)
 
 
 def _unpublished(conditions: list[Condition]) -> Iterator[Fact]:
@@ -109,6 +113,7 @@ def as_data(tenant: TenantStatus, record: Health, *, with_cause: bool = False) -
         "release": tenant.releases.get(record.dpu, ""),
         "health": str(record.state),
         "service": str(record.service),
+        "virtualFunctions": tenant.functions.get(record.dpu, Capacity())._asdict(),
         "needsAdministrator": record.needs_administrator,
         "ok": cause is None,
         "moves": record.state is State.CHANGING,

@@ -7,10 +7,11 @@ from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.model.clusters import DrainPermissions, TenantKey, Visibility
 from dpu_operator.model.fields import is_ready
 from dpu_operator.model.kinds import NODE
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import POD_FUNCTIONS, Ref
 from dpu_operator.observe.scope import host_ovnkube_pod
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_shared import node_report
+from dpu_shared.card_report import CardReport
 from dpu_shared.node_report import State as Agent
 from tests.unit.operator.plan.partial.simulation import merged, note
 from tests.unit.operator.worlds import NAMESPACE, NOW, healthy
@@ -97,6 +98,13 @@ def patch_host(seen, patch, host=HOST):
 
 def patch_dpu(seen, patch, dpu=DPU):
     seen.server.put(merged(seen.live(Ref(NODE, None, dpu)), patch))
+
+
+def use_functions(seen, used, total=7):
+    """Each host offers virtual functions, and its agent has counted those of its pods."""
+    for number in range(3):
+        patch_host(seen, {"status": {"allocatable": {POD_FUNCTIONS: str(total)}}}, f"dpu-host-{number}")
+        patch_dpu(seen, note(node_report.CARD, CardReport(pod_functions=used).to_json()), f"dpu-{number}")
 
 
 def not_ready_for(minutes):
