@@ -142,11 +142,34 @@ def test_pods_that_opt_out_are_not_mutated(admin):
     assert not has_function(admitted(admin, meta={"labels": {OPT_IN: "false"}}))
     chosen = admitted(admin, meta={"annotations": {"v1.multus-cni.io/default-network": "mine/other"}})
     assert DEVICE not in chosen["spec"]["containers"][0]["resources"].get("requests", {})
+
+
+def test_pod_with_its_own_request_gets_the_network_but_no_second_vf(admin):
     own = {"requests": {DEVICE: "1"}, "limits": {DEVICE: "1"}}
-    chosen = admitted(
+    pod = admitted(
         admin, containers=[{"name": "web", "image": "web"}, {"name": "log", "image": "log", "resources": own}]
     )
-    assert DEVICE not in chosen["spec"]["containers"][0]["resources"].get("requests", {})
+    assert DEVICE not in pod["spec"]["containers"][0]["resources"].get("requests", {})
+    assert pod["metadata"]["annotations"] == {virtual_functions.NETWORK: "default/dpu"}
+
+
+@pytest.mark.parametrize("namespace", [SHOP, BLUE])
+def test_debug_copy_gets_the_network_of_its_original(admin, running_lab, namespace):
+    metadata, spec = {"name": "original", "namespace": namespace}, {"containers": [{"name": "web", "image": "web"}]}
+    original = admin.create({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    kubectl = [binaries.path("kubectl"), f"--kubeconfig={running_lab.tenant.admin_kubeconfig}", f"-n={namespace}"]
+    try:
+        subprocess.run(
+            [*kubectl, "debug", "original", "--copy-to=copy", "--image=tools", "--profile=general"], check=True
+        )
+        copy = admin.get("v1/Pod", "copy", namespace)
+    finally:
+        for name in ("original", "copy"):
+            admin.delete("v1/Pod", name, namespace, grace=0)
+    assert copy["metadata"]["annotations"] == original["metadata"]["annotations"]
+    assert copy["spec"]["tolerations"] == original["spec"]["tolerations"]
+    web, debugger = (each["resources"] for each in copy["spec"]["containers"])
+    assert (web, debugger) == (original["spec"]["containers"][0]["resources"], {})
 
 
 def test_daemon_set_pod_gets_a_vf_only_on_hosts(admin):

@@ -1,5 +1,5 @@
 # For tenants from 4.23 on: adds a virtual function and a toleration to pods that may run on a host with a DPU. A host
-# runs no other pods, because its own Open vSwitch is off. commands/hosts/plan/virtual_functions.py adds the selection
+# runs no other pods, because its own Open vSwitch is off. hosts/plan/virtual_functions.py adds the selection
 # of pods. This policy never rejects a pod: after an error the pod stays unchanged, and runs on an ordinary worker.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
@@ -17,11 +17,10 @@ spec:
       !object.spec.?hostNetwork.orValue(false) && !("kubernetes.io/config.mirror" in object.metadata.?annotations.orValue({}))
   - name: is-not-left-out
     expression: object.metadata.?labels.orValue({})[?"dpu.openshift.io/virtual-functions"].orValue("") != "false"
-  # Skip pods whose author has already requested the network.
+  # Skip pods whose author has already chosen the network.
   - name: has-the-default-network
     expression: >-
-      !("v1.multus-cni.io/default-network" in object.metadata.?annotations.orValue({})) &&
-      !object.spec.containers.exists(each, "openshift.io/podvf" in each.?resources.?requests.orValue({}))
+      !("v1.multus-cni.io/default-network" in object.metadata.?annotations.orValue({}))
   # A pod of a primary user-defined network needs a second function, and ovnkube rejects it with another attachment
   # than its own (overrideActiveNSEWithDefaultNSE in ovn-kubernetes, pkg/util/multi_network.go).
   variables:
@@ -32,12 +31,18 @@ spec:
     expression: 'variables.primary ? "openshift-ovn-kubernetes/default" : "default/dpu"'
   - name: functions
     expression: 'variables.primary ? "2" : "1"'
+  # The copy that `oc debug` or `kubectl debug` makes has the function and the toleration, but no annotations.
+  - name: requested
+    expression: object.spec.containers.exists(each, "openshift.io/podvf" in each.?resources.?requests.orValue({}))
   mutations:
   - patchType: ApplyConfiguration
     applyConfiguration:
       expression: >-
-        Object{
-          metadata: Object.metadata{annotations: {"v1.multus-cni.io/default-network": variables.network}},
+        Object{metadata: Object.metadata{annotations: {"v1.multus-cni.io/default-network": variables.network}}}
+  - patchType: ApplyConfiguration
+    applyConfiguration:
+      expression: >-
+        variables.requested ? Object{} : Object{
           spec: Object.spec{containers: [Object.spec.containers{
             name: object.spec.containers[0].name,
             resources: Object.spec.containers.resources{
@@ -49,7 +54,8 @@ spec:
   - patchType: JSONPatch
     jsonPatch:
       expression: >-
-        has(object.spec.tolerations)
+        object.spec.?tolerations.orValue([]).exists(each, each.?key.orValue("") == "dpu.openshift.io/host") ? []
+        : has(object.spec.tolerations)
         ? [JSONPatch{op: "add", path: "/spec/tolerations/-",
             value: Object.spec.tolerations{key: "dpu.openshift.io/host", operator: "Exists", effect: "NoSchedule"}}]
         : [JSONPatch{op: "add", path: "/spec/tolerations",
