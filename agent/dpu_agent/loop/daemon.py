@@ -240,7 +240,8 @@ class Daemon(Agent):
         if self._reconciler.next_due is not None:
             due.append(self._reconciler.next_due)
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._woken.wait(), max(0.0, min(due) - self._clock()))
+            async with asyncio.timeout(max(0.0, min(due) - self._clock())):
+                await self._woken.wait()
 
     def _work(self) -> None:
         self._reconciler.begin()
