@@ -1,9 +1,11 @@
 """Each thing that a host's network depends on fails in turn. `explain`, the exit codes and an alert must show it.
 
-Both API servers, their DaemonSet controllers and Prometheus are real, and the kubelets are simulated. Grace periods are
-skipped by backdating the objects. The alerts are the shipped ones with shorter delays, which `test_alerts.py` checks.
+Both API servers, their controllers and schedulers, and Prometheus are real, and the kubelets are simulated. Grace
+periods are skipped by backdating the objects. The alerts are the shipped ones with shorter delays, which
+`test_alerts.py` checks. The taints are tested in real time, and `pytest -s` prints how long each took.
 """
 
+import contextlib
 import datetime as dt
 import json
 import time
@@ -16,6 +18,7 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_operator import cli
 from dpu_operator.kube.leader import PLACE
+from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, UNSERVED_TAINT
 from tests.cluster import health, monitoring
 from tests.cluster.test_conditions import report
 from tests.cluster.test_root_cause import dpus_revoked
@@ -23,9 +26,11 @@ from tests.unit.agent import worlds
 from tests.unit.cards import card
 from tools.lab.cluster import mco_rules
 from tools.lab.cluster.client import annotations_of, name_of, namespace_of
+from tools.lab.hosts import leases
 from tools.lab.kubelets import faults, simulated_nodes
 from tools.lab.kubelets.runner import start_kubelets, stop_kubelets
 from tools.lab.lab import DPUS
+from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import HOSTS
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs.waiting import eventually
@@ -76,7 +81,11 @@ def pull_cable(stage):
     seen = worlds.healthy()
     netdevs = tuple(replace(each, operstate="down") if each.name == "p0" else each for each in seen.netdevs)
     found = verdict(plan(replace(seen, netdevs=netdevs)))
-    report(stage, DPU, found.state, found.message, card=card(link="no carrier"))
+    report(stage, DPU, found.state, found.message, card=card(link="no carrier"), cuts_host_off=found.cuts_host_off)
+
+
+def lose_tenant(stage):
+    report(stage, DPU, tenant_api="The connection timed out.")
 
 
 def register_host_again(stage):
@@ -111,6 +120,11 @@ FAULTS = {
     ),
     "DPU": Fault(switch_off_dpu, (f"Node {DPU} is not Ready",), "DPUNotReady", {"dpu": DPU}),
     "uplink": Fault(pull_cable, ("p0",), "DPUUplinkDown", {"dpu": DPU}),
+    "Lease": Fault(
+        lambda s: leases.renew(s.lab.tenant.admin, HOST, an_hour_ago()),
+        (f"Lease ovn-dpu-{HOST} has expired",), "DPUNotReady", {"dpu": DPU},
+    ),
+    "path from the DPU to the tenant": Fault(lose_tenant, ("can't be used from there",), "DPUNotReady", {"dpu": DPU}),
     "ovnkube on the DPU": Fault(
         lambda s: crash(s.lab.infra.admin, "tenant-1", "ovnkube-node", DPU),
         ("out of cheese",), "DPUNotReady", {"dpu": DPU},
@@ -155,7 +169,7 @@ BY_DPU = ("host's Node", "operator's credential", "tenant's API server")
 @pytest.fixture(scope="module")
 def tenant_with_daemon_sets(running_lab):
     tenant = running_lab.tenant
-    tenant.start_controller_manager("daemonset-controller")
+    tenant.start_controller_manager("daemonset-controller,taint-eviction-controller")
     tenant.start_scheduler()
     start_kubelets(tenant, all_nodes=True)
     yield
@@ -172,13 +186,20 @@ def prometheus(installed, tmp_path_factory):
         yield server
 
 
-def repair(stage):
+def repair_machines(stage):
     infra, tenant = stage.lab.infra.admin, stage.lab.tenant.admin
-    simulated_nodes.add_nodes(infra, [simulated_nodes.dpu_node(DPU, "198.51.100.32")])
+    node = simulated_nodes.dpu_node(DPU, "198.51.100.32")
+    node["metadata"]["annotations"][TENANT_NODE_ANNOTATION] = HOST
+    simulated_nodes.add_nodes(infra, [node])
     faults.set_node_ready(infra, DPU, ready=True)
     for admin in (infra, tenant):
         for pod in (each for each in admin.list("v1/Pod") if faults.FAIL in annotations_of(each)):
             admin.delete("v1/Pod", name_of(pod), namespace_of(pod), grace=0)
+
+
+def repair(stage):
+    repair_machines(stage)
+    stage.lab.tenant.admin.delete(leases.LEASE, f"ovn-dpu-{HOST}", NAMESPACE)
     health.repair(stage)
     health.start_and_wait(stage)
 
@@ -233,3 +254,93 @@ def test_fault_is_explained_raises_an_alert_and_clears(tenant_with_daemon_sets, 
     finally:
         repair(stage)
     wait_until_healthy(stage, prometheus, capsys)
+
+
+def effects(stage):
+    taints = stage.lab.tenant.admin.get("v1/Node", HOST)["spec"].get("taints") or []
+    return [taint["effect"] for taint in taints if taint["key"] == UNSERVED_TAINT]
+
+
+def schedule(stage, name):
+    """Create a pod for any host that prefers HOST, and return its node."""
+    admin, term = stage.lab.tenant.admin, {"key": "metadata.name", "operator": "In", "values": [HOST]}
+    preferred = [{"weight": 100, "preference": {"matchFields": [term]}}]
+    spec = {
+        "containers": [{"name": "web", "image": "web"}],
+        "nodeSelector": {"network.operator.openshift.io/dpu-host": ""},
+        "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}},
+    }
+    admin.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": "default"}})
+    admin.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": "default"}, "spec": spec})
+    return eventually(lambda: admin.get("v1/Pod", name, "default")["spec"].get("nodeName"), f"a node for pod {name}")
+
+
+@contextlib.contextmanager
+def tainting(stage, *, has_leases=True, **maintenance):
+    """Enable the taints, and yield the stand-in that renews the Leases."""
+    infra, tenant = stage.lab.infra.admin, stage.lab.tenant.admin
+    stage.lab.credentials.install(taints=True)
+    infra.patch(CONFIG, "cluster", {"spec": {"maintenance": {"taintHosts": "Enabled", **maintenance}}}, "tenant-1")
+    for dpu in DPUS:
+        report(stage, dpu)
+    stage.wait_condition("HostTaintsApplied", "True", reason="NoTaint", timeout=90)
+    try:
+        with leases.LeaseRenewals(infra, tenant, dict(zip(DPUS, HOSTS, strict=True)) if has_leases else {}) as renewals:
+            yield renewals
+    finally:
+        for pod in tenant.list("v1/Pod", "default"):
+            tenant.delete("v1/Pod", name_of(pod), "default", grace=0)
+        repair(stage)
+        stage.lab.credentials.install()
+
+
+def seconds_until(stage, wanted, timeout):
+    began = time.monotonic()
+    stage.wait(lambda: effects(stage) == wanted, f"the effects {wanted}", timeout)
+    return round(time.monotonic() - began, 1)
+
+
+DPU_FAULTS = {
+    "path to the tenant": lambda _, renewals: renewals.cut_off.add(DPU),
+    "path to the tenant, without Leases": lambda stage, _: lose_tenant(stage),
+    "uplink": lambda stage, _: pull_cable(stage),
+    "ovnkube": lambda stage, _: crash(stage.lab.infra.admin, "tenant-1", "ovnkube-node", DPU),
+    "power": lambda stage, _: faults.set_node_ready(stage.lab.infra.admin, DPU, ready=False),
+    "power, without Leases": lambda stage, _: faults.set_node_ready(stage.lab.infra.admin, DPU, ready=False),
+    "Node": lambda stage, _: stage.lab.infra.admin.delete("v1/Node", DPU),
+}
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("name", DPU_FAULTS)
+def test_new_pods_avoid_the_host_of_a_failed_dpu(tenant_with_daemon_sets, stage, name):
+    with tainting(stage, has_leases="without Leases" not in name) as renewals:
+        assert schedule(stage, "before") == HOST
+        DPU_FAULTS[name](stage, renewals)
+        # An operator that has only just connected waits for 90 s, and the Lease lasts for 40.
+        until_taint = seconds_until(stage, ["NoSchedule"], 100)
+        assert schedule(stage, "during") in set(HOSTS) - {HOST}
+        renewals.cut_off.clear()
+        repair_machines(stage)
+        report(stage, DPU)
+        until_removal = seconds_until(stage, [], 120)
+        assert schedule(stage, "after") == HOST
+        assert stage.lab.tenant.admin.get("v1/Pod", "before", "default")["spec"]["nodeName"] == HOST
+    print(f"{name}: {until_taint} s until the taint, {until_removal} s until its removal")
+
+
+@pytest.mark.timeout(900)
+def test_pods_are_evicted_after_the_delay_and_a_restart(tenant_with_daemon_sets, stage):
+    infra, tenant = stage.lab.infra.admin, stage.lab.tenant.admin
+    with tainting(stage, evictAfterSeconds=120):
+        assert schedule(stage, "web") == HOST
+        pull_cable(stage)
+        seconds_until(stage, ["NoSchedule"], 100)
+        stage.process.terminate()
+        stage.process.start()
+        # The DPU's pod may be new, which spares its host for ten minutes.
+        assert seconds_until(stage, ["NoSchedule", "NoExecute"], 660) > 100
+        stage.wait(lambda: not tenant.find("v1/Pod", "web", "default"), "the pod to be evicted")
+        assert tenant.list("v1/Pod", NAMESPACE, fields=f"spec.nodeName={HOST}")
+        infra.patch(CONFIG, "cluster", {"spec": {"maintenance": {"taintHosts": "Disabled"}}}, "tenant-1")
+        seconds_until(stage, [], 30)

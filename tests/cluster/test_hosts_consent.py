@@ -93,6 +93,9 @@ def impersonate(resource, *names):
 ALLOWED = {
     "a cordon": node(spec={"unschedulable": True}),
     "the hosts' taint": node(spec={"taints": [{"key": "dpu.openshift.io/host", "effect": "NoSchedule"}]}),
+    "the taint of a host that is not served": node(
+        spec={"taints": [{"key": "dpu.openshift.io/unserved", "effect": "NoExecute"}]}
+    ),
     "the hosts' labels": node(labels={"node-role.kubernetes.io/dpu-host": ""}),
     "the hosts' configuration": node(annotations={f"{MCO}desiredConfig": "rendered-dpu-host-0a"}),
     "a drain's exclusion from remediation": node(labels={"remediation.medik8s.io/exclude-from-remediation": "true"}),

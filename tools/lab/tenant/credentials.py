@@ -37,6 +37,8 @@ def printed(
     config = load_config(EXAMPLE)
     if tenant_namespace:
         config["spec"]["tenantNamespace"] = tenant_namespace
+    if options.pop("taints", False):
+        config["spec"]["maintenance"] = {"taintHosts": "Enabled"}
     return tenant_rbac.objects(build_purpose(config, release, nodes, **options))
 
 
@@ -59,7 +61,8 @@ class TenantCredentials:
         Args:
             release: the tenant release to assume; by default its current one.
             nodes: the nodes that the DPUs' account may act for.
-            options: the command's `node_identity`, `card_macs`, `maintenance` and `token_renewal` options.
+            options: the command's `node_identity`, `card_macs`, `maintenance` and `token_renewal` options, and
+                `taints` for a resource with `taintHosts`.
         """
         release = release or cluster_release(self.tenant.admin.find(VERSION, "version"))
         wanted = printed(release, nodes, **options)

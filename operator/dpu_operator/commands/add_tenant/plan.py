@@ -1,7 +1,7 @@
 """Computes what `add-tenant` checks and writes in each cluster."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from dpu_operator.commands.add_tenant.admission import Admission, Consent, decide
 from dpu_operator.commands.check.plan import prerequisites
@@ -108,6 +108,8 @@ def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: b
         maintenance=_needs_maintenance(infra.config) or _needs_maintenance(clusters.resource),
         token_renewal=token_renewal,
     )
+    if clusters.resource and MaintenanceSettings.from_spec(clusters.resource["spec"]).taint_hosts:
+        purpose = replace(purpose, taints=True)
     metadata = {key: value for key, value in stated["metadata"].items() if key in _STATED_METADATA}
     resource = _object(OVN_KUBE_CONFIG.api_version, OVN_KUBE_CONFIG.kind, metadata, spec=stated["spec"])
     if clusters.replaced_id:

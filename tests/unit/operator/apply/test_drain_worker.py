@@ -330,3 +330,20 @@ async def test_waiting_for_a_stuck_maintenance_times_out(tenant):
     tenant.put(stays)
     assert not await restore_all_hosts(OWNER, tenant)
     assert cordoned(tenant) == ["host-0", "host-1", "host-2"]
+
+
+@pytest.mark.parametrize("dpu_is", ["unchanged", "changed", "deleted", "unreadable"])
+async def test_host_is_evicted_only_if_its_dpu_is_still_as_planned(bench, dpu_is):
+    ref = Ref(NODE, None, "dpu-0")
+    bench.infra.put(node(ref.name))
+    step = Patch(
+        HOST, CORDON.body, "It is down.", in_tenant=True, unchanged_dpu=copy.deepcopy(bench.infra.objects[ref])
+    )
+    if dpu_is == "changed":
+        bench.infra.patch_now(ref, {"spec": {"unschedulable": True}})
+    elif dpu_is == "deleted":
+        bench.infra.remove(ref)
+    elif dpu_is == "unreadable":
+        bench.infra.refuse = lambda _verb, _ref: Unreachable("The connection timed out.")
+    await bench.do(step)
+    assert bool(bench.wrote) == (dpu_is == "unchanged")

@@ -176,6 +176,6 @@ def _functions(infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Ob
             f"While any host is drained, the others have {counted(left, 'virtual function')} to spare.",
         )
     return CheckResult.OK, (
-        f"Warning: while a host is drained, up to {counted(-left, 'pod')} will find no virtual function on another one. "
+        f"Warning: while a host is drained, up to {counted(-left, 'pod')} will find no virtual function elsewhere. "
         "If those have a PodDisruptionBudget, the upgrade stalls. Scale them down first, or add functions or hosts."
     )

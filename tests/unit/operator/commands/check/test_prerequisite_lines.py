@@ -7,7 +7,7 @@ import pytest
 
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.model.checks import CheckResult
-from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, Seen, Visibility
+from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, Seen, TaintPermission, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.observe.snapshot import Installed
@@ -157,6 +157,16 @@ def test_drain_permissions_are_checked_only_if_enabled():
     ):
         (line,) = prerequisites.drain_lines(wanted, permissions)
         assert (line.result, expected in line.message) == (state, True)
+
+
+def test_taint_permission_is_checked_only_if_enabled():
+    world, refused = infra(), TaintPermission("nodes is forbidden")
+    assert prerequisites.taint_lines(world, refused) == []
+    config = {**world.config, "spec": {**world.spec, "maintenance": {"taintHosts": "Enabled"}}}
+    wanted = dataclasses.replace(world, config=config)
+    (missing,), (granted,) = (prerequisites.taint_lines(wanted, each) for each in (refused, TaintPermission()))
+    assert (missing.result, granted.result) == (CheckResult.MISSING, CheckResult.OK)
+    assert refused.refusal in missing.message
 
 
 def test_host_is_required_but_its_label_is_not():

@@ -9,7 +9,7 @@ import pytest
 
 from dpu_operator import plan as planning
 from dpu_operator.commands.render import folder
-from dpu_operator.commands.tenant_rbac import tenant_rbac
+from dpu_operator.commands.tenant_rbac import plan, tenant_rbac
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.clusters import TenantKey
@@ -321,3 +321,19 @@ def test_permissions_are_checked_once_a_host_is_prepared(labels, count):
     tenant = dataclasses.replace(tenant, nodes=nodes)
     needed = planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).required_permissions
     assert needed.nodes == ("dpu-host-0", "dpu-host-1", "dpu-host-2")[:count]
+
+
+@pytest.mark.parametrize(
+    ("taints", "release", "first"),
+    [
+        ("Disabled", "4.20", []),
+        ("Enabled", "4.13", ["ClusterRole"]),
+        ("Enabled", "4.20", ["ValidatingAdmissionPolicy"]),
+    ],
+)
+def test_taint_permission_follows_its_policy_where_the_tenant_has_policies(taints, release, first):
+    config = yaml.safe_load(Path(CONFIG).read_text())
+    config["spec"]["maintenance"] = {"taintHosts": taints}
+    objects = plan.objects(tenant_rbac.build_purpose(config, release, ["dpu-host-0"]))
+    assert [obj["kind"] for obj in objects if obj["metadata"]["name"] == plan.TAINTS][:1] == first
+    assert granted(rules(objects, "ClusterRole", plan.TAINTS)) == ({("", "nodes", "*", "patch")} if first else set())

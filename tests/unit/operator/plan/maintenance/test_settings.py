@@ -1,5 +1,7 @@
 """Tests for `spec.maintenance`. It follows the CRD, and is validated here too if no API server has checked it."""
 
+import datetime as dt
+
 import pytest
 
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
@@ -19,6 +21,10 @@ from dpu_shared.errors import UserError
             {"maintenance": {"drainHosts": "Enabled", "maxUnavailable": 1000}},
             MaintenanceSettings(drain_hosts=True, max_unavailable=1000),
         ),
+        (
+            {"maintenance": {"taintHosts": "Enabled", "evictAfterSeconds": 120, "maxEvictedHosts": 2}},
+            MaintenanceSettings(taint_hosts=True, evict_after=dt.timedelta(minutes=2), max_evicted_hosts=2),
+        ),
     ],
 )
 def test_omitted_fields_get_their_defaults(given, expected):
@@ -28,7 +34,9 @@ def test_omitted_fields_get_their_defaults(given, expected):
 @pytest.mark.parametrize(
     "given",
     [[], "Enabled", {"drainHost": "Enabled"}, {"drainHosts": True}, {"drainHosts": "enabled"}, {"recreatePods": "Yes"}]
-    + [{"maxUnavailable": value} for value in (0, -1, 1001, "1", 1.0, True)],
+    + [{"maxUnavailable": value} for value in (0, -1, 1001, "1", 1.0, True)]
+    + [{"taintHosts": "Enabled", "evictAfterSeconds": value} for value in (119, 86401, "5m")]
+    + [{"taintHosts": True}, {"evictAfterSeconds": 300}, {"maxEvictedHosts": 0}],
 )
 def test_invalid_settings_are_rejected(given):
     with pytest.raises(UserError, match=r"^spec\.maintenance"):

@@ -10,12 +10,13 @@ from dpu_operator.model.changes import Change, Changes
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, TenantLink, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Apply, Patch
 from dpu_operator.plan import full_plan, partial_plan, plan
 from dpu_operator.plan.delivery import agent_daemonset
 from dpu_operator.plan.delivery.machineconfig import ref_of
-from dpu_operator.plan.maintenance import cases, gate, reboots
+from dpu_operator.plan.maintenance import cases, gate, reboots, taints
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
@@ -70,7 +71,8 @@ class SimulatedClusters:
         self.in_infra(rendered=Seen(Visibility.PRESENT, rendered), delivery=delivery)
         self.pool(at("spec configuration", mco_rules.configuration(rendered, ours)) | at("status machineCount", dpus))
         self.config(at("spec maintenance drainHosts", "Enabled" if drains else "Disabled"))
-        self.in_tenant(host_pods={} if reads_pods else {"host-0": None})
+        self.config(at("spec maintenance", {"taintHosts": "Enabled", "evictAfterSeconds": 300} if drains else {}))
+        self.in_tenant(host_pods={} if reads_pods else {"host-0": None}, leases=HostLeases({}, infra.now))
         for number in range(dpus):
             self.runs(number, "rendered-old" if updating and number % 3 else self.target)
             if not reads_pods:
@@ -174,6 +176,10 @@ class SimulatedClusters:
         for name in live:
             self._patch(name, note(node_report.TIME, self.infra.now.isoformat()))
 
+    def lease(self, number, renewed):
+        lease = {"spec": {"renewTime": renewed, "leaseDurationSeconds": 40}}
+        self.in_tenant(leases=HostLeases({**self.tenant.leases.objects, f"host-{number}": lease}, self.infra.now))
+
     def reboots(self, number):
         self.dpu(number, note(node_report.BOOT_ID, "next") | at("status nodeInfo bootID", "next"))
 
@@ -207,6 +213,7 @@ SETUPS = {
     "no maintenance": {"drains": False, "reads_pods": False},
     "without OpenShift": {"drains": False, "delivery": DAEMON_SET},
 }
+OUTAGE = at("metadata annotations", {node_report.STATE: "Degraded", node_report.CUTS_HOST_OFF: "true"})
 _CRASHED = container(restartCount=5, lastState={"terminated": {"exitCode": 1, "message": "panic"}})
 _GATEWAY = json.dumps({"default": {"ip-addresses": ["10.20.0.2/24"], "next-hops": ["10.20.0.9"]}})
 
@@ -263,6 +270,13 @@ SINGLE_DPU_CHANGES = {
     "host has a pod": lambda sim, n: sim.has_pods(n, workload(n)),
     "host has a pod that waits": lambda sim, n: sim.in_tenant(starting_pods=(workload(n),)),
     "drains are forbidden": lambda sim, _: sim.in_tenant(drain_permissions=DrainPermissions(("evict pods",))),
+    "host's Lease has expired": lambda sim, n: sim.lease(n, LONG_AGO),
+    "host's Lease is renewed": lambda sim, n: sim.lease(n, JUST_NOW),
+    "agent reports an outage": lambda sim, n: sim.dpu(n, OUTAGE),
+    "agent has lost the tenant": lambda sim, n: sim.dpu(n, note(node_report.TENANT_API, "It timed out.")),
+    "host was tainted long ago": lambda sim, n: sim.host(
+        n, taints.patch_body({}, {"NoSchedule": dt.datetime.fromisoformat(LONG_AGO)}, sim.infra.owner)
+    ),
     "seconds pass": lambda sim, _: sim.in_infra(now=sim.infra.now + dt.timedelta(seconds=40)),
 }
 """Events for which a partial plan is enough."""

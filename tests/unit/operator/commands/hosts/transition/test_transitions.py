@@ -1,5 +1,6 @@
 """A host is handed over and taken back, whatever interrupts the command."""
 
+import datetime as dt
 from itertools import product
 
 import pytest
@@ -8,6 +9,7 @@ from dpu_operator.hosts.plan.changes import changes
 from dpu_operator.hosts.plan.names import HOSTS_REF
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.model.kinds import DISRUPTION_BUDGET
+from dpu_operator.plan.maintenance import taints
 from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
@@ -48,6 +50,17 @@ def test_round_trip(world, command):
     world.assert_own_network()
     assert world.annotations()[STATE] == "TakenBack"
     assert world.reboots == ["dpu-host", "worker"]
+
+
+def test_take_back_needs_no_operator_to_remove_the_taint_of_a_failed_dpu(world, command):
+    command.hand_over()
+    node = world.api.get("v1/Node", HOST)
+    world.api.patch(
+        "v1/Node", HOST, taints.patch_body(node, {"NoExecute": dt.datetime.now(dt.UTC)}, "tenant-1/cluster")
+    )
+    command.take_back()
+    node = world.api.get("v1/Node", HOST)
+    assert (node["spec"].get("taints") or [], taints.tainted_by(node)) == ([], "")
 
 
 def test_host_has_the_bgp_label_while_it_uses_its_dpu(world, command):
