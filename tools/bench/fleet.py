@@ -13,6 +13,7 @@ from tools.bench import process, views
 from tools.bench.environment import TENANT_NODE, Environment, say
 from tools.lab.cluster import mco
 from tools.lab.cluster.client import Client, Object, name_of
+from tools.lab.hosts import leases
 from tools.lab.kubelets import simulated_nodes
 from tools.lab.machines import add_host, address
 from tools.lab.tenant.credentials import HOSTS
@@ -66,7 +67,7 @@ class Fleet:
         environment = self._environment
         environment.stage.tenant_namespace(space, environment.lab.credentials.kubeconfig(server=server))
         environment.admin.apply(mco.pool(space, {"matchLabels": {views.LABEL: space}}, ["worker", space]))
-        environment.create(space, pool=space, maintenance={"drainHosts": "Enabled"})
+        environment.create(space, pool=space, maintenance={"drainHosts": "Enabled", "taintHosts": "Enabled"})
 
     def _all_rendered(self) -> bool:
         pools = {
@@ -83,7 +84,7 @@ class Fleet:
         hosts = [f"{self._name(index)}-host" for index in range(size)]
         pools = self._environment.admin.list(mco.POOL)
         self._configurations = {name_of(pool): pool["spec"].get("configuration", {}).get("name", "") for pool in pools}
-        self._environment.lab.credentials.install(nodes=[*HOSTS, *hosts], maintenance=True)
+        self._environment.lab.credentials.install(nodes=[*HOSTS, *hosts], maintenance=True, taints=True)
         # Stop the operator first. Otherwise it and ten pod controllers react to each new DPU, which keeps the API
         # server busy for many minutes.
         self._environment.stage.process.terminate()
@@ -127,6 +128,9 @@ class Fleet:
     def _add(self, index: int) -> str:
         space, dpu = self.spaces[index % TENANTS], self._name(index)
         add_host(self._environment.tenant.admin, self._template, f"{dpu}-host", index, {views.LABEL: space})
+        # Valid for the whole run: renewing them all would take the processors that the lab shares with the operator.
+        tomorrow = dt.datetime.now(dt.UTC) + dt.timedelta(days=1)
+        leases.renew(self._environment.tenant.admin, f"{dpu}-host", tomorrow, {views.LABEL: space})
         self._environment.admin.create(self._dpu(space, dpu, index))
         return dpu
 

@@ -1,8 +1,8 @@
-"""A proxy that presents one tenant cluster as twenty, each with its own nodes and all other objects shared.
+"""A proxy that presents one tenant cluster as twenty, each with its own nodes and Leases, and all other objects shared.
 
     python -m tools.bench.views < one line of JSON
 
-The line is the configuration. `https://127.0.0.1:<port>/<tenant>` serves the API, showing only the nodes whose
+The line is the configuration. `https://127.0.0.1:<port>/<tenant>` serves the API, showing only those whose
 `bench.invalid/tenant` label matches. The process exits when standard input closes, so it never outlives the benchmark.
 """
 
@@ -18,12 +18,12 @@ from typing import Any
 from aiohttp import ClientConnectionResetError, ClientSession, ClientTimeout, TCPConnector, web
 
 LABEL = "bench.invalid/tenant"
-NODES = "/api/v1/nodes"
+DIVIDED = ("/api/v1/nodes", "/apis/coordination.k8s.io/v1/namespaces/openshift-ovn-kubernetes/leases")
 _HOP = {"connection", "transfer-encoding", "content-length", "host", "keep-alive"}
 
 
 class Views:
-    """Forwards each request, adding a label selector to requests for nodes."""
+    """Forwards each request, adding a label selector to requests for nodes and Leases."""
 
     def __init__(self, server: str, session: ClientSession) -> None:
         self._server = server
@@ -32,7 +32,7 @@ class Views:
     async def handle(self, request: web.Request) -> web.StreamResponse:
         _, tenant, rest = request.path.split("/", 2)
         query = list(request.query.items())
-        if f"/{rest}" == NODES:
+        if f"/{rest}" in DIVIDED:
             query.append(("labelSelector", f"{LABEL}={tenant}"))
         headers = [(name, value) for name, value in request.headers.items() if name.lower() not in _HOP]
         body = await request.read() or None

@@ -55,6 +55,7 @@ def fleet(environment: Environment, *, sizes: tuple[int, ...], samples: int, sec
         "fleet_gather_seconds": large["gather_seconds"],
         "fleet_requests_per_minute": large["requests_per_minute"],
         "fleet_rest_requests": large["requests_by_cluster"],
+        "fleet_rest_tenant_requests": round(large["requests_by_cluster"]["tenant"] / TENANTS, 2),
         "fleet_rest_cpu_percent": large["rest_cpu_percent"],
         "fleet_update_requests": {name: large["update"][name] for name in ("infra", "tenant")},
         "fleet_update_cpu_seconds": large["update"]["cpu_seconds"],
