@@ -51,7 +51,7 @@ def install(name, site, reader):
     """Install a release, and prepare its first tenant's file and mapping."""
     release = Release.unpack(name, reader.shell.folder / "earlier")
     release.install(site)
-    reader.run_block("cat > tenant-1.yaml")
+    reader.run_block("cat > tenant-1.yaml", **{"  maintenance:\n    taintHosts: Enabled\n": ""})
     reader.run_block("kubectl annotate node dpu-$i")
     return release
 

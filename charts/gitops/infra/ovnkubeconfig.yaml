@@ -13,6 +13,9 @@ spec:
   kubeConfigFile: tenant-kubeconfig
   nodeKubeConfigFile: tenant-kubeconfig-dpus
   poolName: dpu
+  maintenance:
+    # A host gets no new pods while its DPU is down.
+    taintHosts: Enabled
   hosts:
     # To add a host, add its name.
     names:
