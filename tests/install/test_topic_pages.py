@@ -1,4 +1,4 @@
-"""Follow gitops.md, verify.md and features.md in the lab of `test_releases.py`, with this checkout's release."""
+"""Follow the pages about single topics in the lab of `test_releases.py`, with this checkout's release."""
 
 import re
 from contextlib import contextmanager
@@ -62,6 +62,17 @@ def test_hosts_are_prepared_for_primary_networks(stage, topics):
     stage.lab.tenant.admin.create({"apiVersion": "k8s.cni.cncf.io/v1", "kind": ATTACHMENT, "metadata": metadata})
     topics.run_block("--primary-networks")
     assert stage.lab.tenant.admin.get(*OFFLOAD_CONFIG)["data"]["mgmt-port-resource-count"] == "4"
+
+
+def test_taints_are_turned_on_and_removed_by_hand(stage, topics):
+    page, file = Reader(topics.shell, pages=("failed-dpus.md",)), topics.shell.folder / "tenant-1.yaml"
+    resource = yaml.safe_load(file.read_text())
+    resource["spec"] |= yaml.safe_load(page.skip_block("evictAfterSeconds", "it is a part of a file"))["spec"]
+    file.write_text(yaml.safe_dump(resource))
+    page.run_block("condition=HostTaintsApplied")
+    taints = [{"key": "dpu.openshift.io/unserved", "effect": "NoSchedule"}]
+    stage.lab.tenant.admin.patch("v1/Node", "dpu-host-0", {"spec": {"taints": taints}})
+    assert "untainted" in page.run_block("taint node")
 
 
 def hand_over_from_a_file(topics):

@@ -18,6 +18,7 @@ from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.prerequisites import unchecked_lines
 from dpu_operator.hosts.plan import agenda
 from dpu_operator.model import objects
+from dpu_operator.plan.conditions import host_taints_applied
 from dpu_operator.plan.conditions import tenant_credentials_valid as credentials
 from dpu_operator.plan.delivery import agent_daemonset
 from dpu_operator.plan.nodes import overrides, variables
@@ -293,8 +294,9 @@ def rendered(tmp_path_factory):
 
 def test_condition_table_is_complete(rendered):
     table = [code_spans(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
-    assert sorted(table) == sorted([agenda.TYPE, *(condition["type"] for condition in rendered["conditions"])])
-    assert {15: "Fifteen"}[len(table)] in (ROOT / "README.md").read_text()
+    optional = (agenda.TYPE, host_taints_applied.TYPE)
+    assert sorted(table) == sorted([*optional, *(condition["type"] for condition in rendered["conditions"])])
+    assert {16: "Sixteen"}[len(table)] in (ROOT / "README.md").read_text()
 
 
 def test_each_condition_has_a_file_of_its_name(rendered):
@@ -367,7 +369,7 @@ def test_documented_numbers_match_the_code():
 
 FOLLOWED_BY = {
     **dict.fromkeys(reader.PAGES, "install/test_docs.py"),
-    **dict.fromkeys(("gitops.md", "verify.md", "features.md"), "install/test_topic_pages.py"),
+    **dict.fromkeys(("gitops.md", "verify.md", "features.md", "failed-dpus.md"), "install/test_topic_pages.py"),
     "olm-v1.md": "install/test_olm_v1.py",
     "ten-commands.md": "install/test_ten_commands.py",
     "troubleshooting.md": "install/test_docs.py",

@@ -435,11 +435,9 @@ class Reason(enum.StrEnum):
     # HostTaintsApplied
     NO_TAINT = ("NoTaint", Course.HEALTHY, "no host is tainted, and the operator may taint one")
     HOST_TAINTED = ("HostTainted", Course.HEALTHY,
-        "a host gets no new pods, because its DPU does not serve it",
-        "if that is not a planned restart, run `dpu-operator explain` for the host")
+        "a host gets no new pods, because its DPU does not serve it; `dpu-operator explain HOST` shows why")
     HOST_EVICTED = ("HostEvicted", Course.HEALTHY,
-        "a host has not been served for `spec.maintenance.evictAfterSeconds`, so its pods are deleted",
-        "as for `HostTainted`")
+        "a host has not been served for `spec.maintenance.evictAfterSeconds`, so its pods are deleted")
     HOST_UNTAINTED = ("HostUntainted", Course.HEALTHY, "a host's taint has been removed")
     TAINT_NOT_PERMITTED = ("TaintNotPermitted", Course.PERSISTENT,
         "the tenant would reject the taint, so a host whose DPU fails would still get pods",

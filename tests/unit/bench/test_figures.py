@@ -120,6 +120,8 @@ def test_table_shows_results_targets_and_base():
 def test_every_documented_figure_has_a_target():
     assert {name.partition(".")[0] for name in OPERATOR} == {
         "fleet_rss_mib",
+        "fleet_rest_cpu_percent",
+        "fleet_rest_tenant_requests",
         "fleet_report_seconds",
         "fleet_cordon_seconds",
         "fleet_start_seconds",

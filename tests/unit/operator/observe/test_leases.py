@@ -94,7 +94,7 @@ async def test_leases_that_cannot_be_read_are_neither_valid_nor_expired(tenant):
 
 async def test_lost_tenant_is_not_polled(tenant):
     await tenant.start()
-    tenant.gate.link = TenantLink(LinkState.UNREACHABLE)
+    tenant.gate.link = TenantLink(LinkState.DOWN)
     assert tenant.poller.found == HostLeases()
     await tenant.poll()
     assert tenant.verbs == ["list"]

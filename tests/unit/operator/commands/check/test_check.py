@@ -115,7 +115,7 @@ def test_json_lists_every_object_and_missing_verbs(capsys, kubeconfig):
     }  # fmt: skip
     assert len(shown["objects"]) == len(REQUIRED) + 1 + 4 + len(OPTIONAL) + 5
     leases = next(o for o in shown["objects"] if o["resource"] == "leases")
-    assert (leases["needed"], leases["there"]) == ("good to know", None), "it is read by name, and never listed"
+    assert (leases["needed"], leases["there"]) == ("good to know", False)
 
 
 @pytest.mark.parametrize("verb", check.VERBS)

@@ -99,7 +99,7 @@ def test_late_dpu_stops_the_rollout_at_its_deadline():
     assert world.condition("OvnKubeReady").reason == "RollingOut"
     assert world.plan().counts.unwell == {}
     assert world.plan().wake_at == NOW + dt.timedelta(seconds=60)
-    world.infra_changes["pods"] = (pod("dpu-1", age=600),)
+    world.infra_changes["pods"] = tuple(pod(f"dpu-{i}", age=600, ready=i != 1) for i in range(3))
     world.edit(
         OPERAND, lambda obj: obj["metadata"]["annotations"].update({"deprecated.daemonset.template.generation": ""})
     )

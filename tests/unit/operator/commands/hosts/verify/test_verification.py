@@ -4,6 +4,7 @@ import ast
 import asyncio
 import copy
 import dataclasses
+import datetime as dt
 import json
 
 import pytest
@@ -123,6 +124,9 @@ class Tenant:
         self.objects = {POD: [], SERVICE: [], EVENT: list(events), NAMESPACE: list(namespaces)}
         self.deleted = []
         self._statuses = {name.replace("_", "-"): status for name, status in statuses.items()}
+
+    def now(self):
+        return dt.datetime.now(dt.UTC)
 
     async def create(self, kind, namespace, obj):
         obj["metadata"]["namespace"] = namespace
