@@ -28,6 +28,7 @@ UNTRIED = {
     "oc adm must-gather --image=$REGISTRY/dpu-operator:v1",
     "oc adm release mirror",
     "oc adm upgrade",
+    "oc debug deployment/web --keep-annotations",
     "omc use DIR/infra",
     # the DPUs' own start script runs it in tests/ovn
     "ovn-sbctl --if-exists chassis-del {quoted(chassis_id)}",
@@ -66,7 +67,9 @@ def test_suggested_commands_are_accepted_by_their_program(tmp_path_factory, prog
 def test_every_command_has_a_validator():
     others = {"make", "dpu-lab", "base64"}  # the docs tests cover the first two
     left = {
-        one for one in commands() if one.split()[0] not in {*TRIALS, *ON_A_DPU, *others} or one.startswith("oc adm ")
+        one
+        for one in commands()
+        if one.split()[0] not in {*TRIALS, *ON_A_DPU, *others} or one.startswith(("oc adm ", "oc debug deployment/"))
     }
     assert left == UNTRIED
 

@@ -106,7 +106,7 @@ spec:
       expr: |
         max by (namespace, resource, dpu) (
           dpu_operator_dpu_unwell{
-            reason=~"OvnKubeNotReady|Blocked|Degraded|RebootRequired|LeaseEnded|HostNotReady|HostOvnKubeNotReady|HandOverIncomplete|VerificationFailed"}
+            reason=~"OvnKubeNotReady|Blocked|Degraded|RebootRequired|LeaseEnded|DpuCannotReachTenant|HostNotReady|HostOvnKubeNotReady|HandOverIncomplete|VerificationFailed"}
         )
       for: 10m
       labels:

@@ -102,7 +102,7 @@ spec:
       expr: |
         max by (namespace, resource, dpu) (
           dpu_operator_dpu_unwell{
-            reason=~"OvnKubeNotReady|Blocked|Degraded|RebootRequired|LeaseEnded|HostNotReady|HostOvnKubeNotReady|HandOverIncomplete|VerificationFailed"}
+            reason=~"OvnKubeNotReady|Blocked|Degraded|RebootRequired|LeaseEnded|DpuCannotReachTenant|HostNotReady|HostOvnKubeNotReady|HandOverIncomplete|VerificationFailed"}
         )
       for: 10m
       labels:
@@ -161,6 +161,18 @@ spec:
           DPU {{ $labels.dpu }} of {{ $labels.resource }} rebooted while pods ran on its host. They have no network
           until they are recreated. `dpu-operator explain {{ $labels.dpu }}` shows how many, and how to recreate them.
         runbook: docs/troubleshooting.md#hostpodsconnected
+    - alert: DPUHostsLackSpareFunctions
+      expr: |
+        min by (namespace, resource) (dpu_operator_spare_virtual_functions) < 0
+      for: 1h
+      labels:
+        severity: warning
+      annotations:
+        summary: The hosts have too few free virtual functions to take over the pods of one host.
+        description: |
+          If a host of {{ $labels.resource }} is drained or loses its DPU, some of its pods stay Pending, and an upgrade
+          of the tenant can stall. `dpu-operator status` shows the functions of each host. Add functions or hosts.
+        runbook: docs/hosts.md#how-many-functions
     - alert: DPUAgentSilent
       expr: |
         max by (namespace, resource, dpu) (

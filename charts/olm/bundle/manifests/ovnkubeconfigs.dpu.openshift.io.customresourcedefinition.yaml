@@ -228,7 +228,10 @@ spec:
               maintenance:
                 type: object
                 description: maintenance controls how a host and its pods are handled when its DPU goes down. If it is omitted,
-                  the operator neither drains hosts nor evicts pods.
+                  the operator neither drains nor taints hosts, and evicts no pods.
+                x-kubernetes-validations:
+                - rule: '!has(self.evictAfterSeconds) || has(self.taintHosts)'
+                  message: 'evictAfterSeconds has no effect without taintHosts: write taintHosts: Enabled beside it.'
                 properties:
                   drainHosts:
                     type: string
@@ -256,6 +259,29 @@ spec:
                     description: recreatePods controls whether pods that lost their network in a reboot of their host's DPU
                       are evicted, so that their controllers recreate them. One of Enabled and Disabled; the default is Disabled.
                       The tenant's kubeconfig needs the same permissions as for drainHosts.
+                  taintHosts:
+                    type: string
+                    enum:
+                    - Enabled
+                    - Disabled
+                    description: taintHosts is whether a host gets the taint dpu.openshift.io/unserved:NoSchedule while its
+                      DPU does not serve it. One of Enabled and Disabled; if it is omitted, no host is tainted. With it, `dpu-operator
+                      add-tenant` and `dpu-operator tenant-rbac` include the permission for this taint.
+                  evictAfterSeconds:
+                    type: integer
+                    format: int32
+                    minimum: 120
+                    maximum: 86400
+                    description: evictAfterSeconds is how long a host must have had that taint before it also gets the effect
+                      NoExecute, which deletes its pods regardless of PodDisruptionBudgets. From 120 to 86400. If it is omitted,
+                      pods stay on the host.
+                  maxEvictedHosts:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 1000
+                    description: maxEvictedHosts is how many hosts may have the effect NoExecute at once, from 1 to 1000.
+                      If it is omitted, one may.
               hosts:
                 type: object
                 description: hosts lets the operator hand the tenant's hosts over to their DPUs, which drains and reboots

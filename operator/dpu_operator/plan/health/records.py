@@ -110,8 +110,8 @@ class _Evaluator:
             self._configuration(node, drain),
             self._agent(node),
             self._common.get(Subject.KUBECONFIG),
-            self._ovnkube(node, host),
-            self._lease(dpu, host),
+            self._ovnkube(dpu),
+            self._lease(dpu, host, node),
             self._host_ovnkubes.fact(host_node, pod) if self._hosts.needs_host_ovnkube(host) else None,
             host_fact,
             drain,
@@ -189,8 +189,7 @@ class _Evaluator:
             return Fact(Subject.AGENT, state, f"{dpu}: {message}. {HOST_REMEDIES[reason]}", reason)
         return Fact(Subject.AGENT, state, f"{dpu}: {message}.", reason, HOST_REMEDIES[reason])
 
-    def _ovnkube(self, node: Obj, host: str) -> Fact:
-        dpu = name_of(node)
+    def _ovnkube(self, dpu: str) -> Fact:
         pod, subject, namespace = self._pods.get(dpu), Subject.OVNKUBE, self._infra.namespace
         if self._infra.pods_visibility is not Visibility.PRESENT:
             return Fact(subject, State.UNKNOWN, "The pods could not be read.", Reason.NOT_OBSERVED_YET)
@@ -208,15 +207,17 @@ class _Evaluator:
         if not is_ready(pod):  # it has outlived its DaemonSet
             remedy = f"See `kubectl describe pod -n {quoted(namespace)} {quoted(name_of(pod))}`."
             return Fact(subject, State.CHANGING, f"Pod {name_of(pod)} is not ready.", Reason.OVN_KUBE_NOT_READY, remedy)
-        if is_recent(node, self._infra.now) and (lost := service.lost_tenant(self._tenant, host, node)):
-            message = f"The pod on {dpu} is ready, but {lost[0]}, so new pods on its host get no network."
-            return Fact(subject, State.UNHEALTHY, message, Reason.DPU_CANNOT_REACH_TENANT, f"{lost[1]}.")
         return Fact(subject, State.HEALTHY, f"Pod {name_of(pod)} is ready.")
 
-    def _lease(self, dpu: str, host: str) -> Fact:
+    def _lease(self, dpu: str, host: str, node: Obj) -> Fact:
         # No DPU renews the Lease before the hand-over is complete, or after a take-back.
         unused = self._hosts.awaits_hand_over(dpu) or self._hosts.transition(host)
         leases = self._tenant.leases
+        # Without a Lease, only the agent shows this. If the pod is unready, its own fact has the cause.
+        relies_on_agent = not unused and is_ready(self._pods.get(dpu)) and is_recent(node, self._infra.now)
+        if relies_on_agent and (lost := service.lost_tenant(self._tenant, host, node)):
+            message = f"The pod on {dpu} is ready, but {lost[0]}, so new pods on its host get no network."
+            return Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.DPU_CANNOT_REACH_TENANT, f"{lost[1]}.")
         if unused or host not in leases.objects:
             message = "No Lease of this host was found. It has none before its hand-over, or with an older ovnkube."
             if self._tenant.link.state is not LinkState.UP:

@@ -8,11 +8,12 @@ from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.clusters import LinkState
-from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL
+from dpu_operator.model.kinds import LEASE, MACHINE_CONFIG, MACHINE_CONFIG_POOL
 from dpu_operator.observe import snapshot
 from tests.unit.operator.plan.partial.simulation import merged
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import kubeconfig, kubeconfig_secret
+from tests.unit.operator.worlds import TENANT_NAMESPACE
 
 
 def read_by_commands(infra, tenant):
@@ -54,7 +55,12 @@ def _infra_server(infra):
 def _tenant_server(tenant):
     starting = (merged(pod, {"status": {"phase": "Pending"}}) for pod in tenant.starting_pods)
     named = (seen.object for seen in tenant.objects.values() if seen.object)
-    server = ApiServer([*named, *tenant.nodes, *_typed("Pod", starting)])
+    typed = {"apiVersion": LEASE.api_version, "kind": LEASE.kind}
+    leases = (
+        typed | lease | {"metadata": {"name": f"ovn-dpu-{host}", "namespace": TENANT_NAMESPACE}}
+        for host, lease in tenant.leases.objects.items()
+    )
+    server = ApiServer([*named, *leases, *tenant.nodes, *_typed("Pod", starting)])
     if tenant.link.state is not LinkState.UP:
         server.cut(Unreachable(tenant.link.message, sent=False))
     return server
