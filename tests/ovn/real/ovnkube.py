@@ -6,6 +6,12 @@ from pathlib import Path
 
 from tests.ovn import image
 
+# ovnkube assumes that a userspace bridge uses DPDK, and gives representors that type (ovn-kubernetes,
+# pkg/cni/helper_linux.go, ConfigureOVS). Here they are ordinary interfaces.
+_WITHOUT_DPDK = """#!/bin/bash
+exec /usr/bin/ovs-vsctl "${@/#type=dpdk/type=system}"
+"""
+
 
 class Ovnkube:
     """The programs of one version.
@@ -20,6 +26,9 @@ class Ovnkube:
         self._program = Path(program).resolve()
         assert self._program.with_name("ovnkube-identity").exists(), f"There is no ovnkube-identity beside {program}."
         self.image = image.from_unpacked(folder, self._program.parent.parent)
+        wrapper = self.image.layers[0] / "sbin/ovs-vsctl"
+        wrapper.write_text(_WITHOUT_DPDK)
+        wrapper.chmod(0o755)
         self._accepts = functools.cache(self._probe_flag)
 
     @property

@@ -9,16 +9,6 @@ _OVSDB = """
 [ -e /var/lib/conf.db ] || ovsdb-tool create /var/lib/conf.db /usr/share/openvswitch/vswitch.ovsschema
 exec ovsdb-server /var/lib/conf.db --remote=punix:/run/openvswitch/db.sock --pidfile
 """
-# ovnkube assumes that a userspace bridge uses DPDK, and gives representors that type (ovn-kubernetes,
-# pkg/cni/helper_linux.go, ConfigureOVS). Here they are ordinary interfaces.
-_UNDO_DPDK = """
-ovsdb-client monitor --format=csv unix:/run/openvswitch/db.sock Open_vSwitch Interface type | while read -r line; do
-  [[ "$line" == *dpdk* ]] || continue
-  for row in $(ovs-vsctl --bare --columns=_uuid find Interface type=dpdk); do
-    ovs-vsctl --no-wait --if-exists set Interface "$row" 'type=""'
-  done
-done
-"""
 
 
 class Switch:
@@ -36,7 +26,6 @@ class Switch:
             "external_ids:ovn-bridge-datapath-type=netdev",
         )  # fmt: skip
         machine.service("vswitchd", "ovs-vswitchd", "--disable-system", "--pidfile")
-        machine.service("undo-dpdk", "bash", "-c", _UNDO_DPDK)
         hide_from_kernel(machine, uplink)
         ip(machine, f"link set {uplink} up")
         self.vsctl(
