@@ -16,7 +16,10 @@ ENABLED, DISABLED = "enabled", "disabled"
 """The values of RENEWAL_ANNOTATION."""
 
 RENEWAL_AGE = 1 / 3
-"""The share of its lifetime after which a token is renewed. Of 90 days, that leaves 60 for an outage."""
+"""The share of its lifetime after which a token is renewed."""
+LONGEST_AGE = dt.timedelta(hours=12)
+"""After a change of its token issuer, OpenShift accepts earlier tokens for 24 hours (cluster-kube-apiserver-operator,
+pkg/operator/serviceaccountissuercontroller)."""
 
 ACCOUNTS = tuple(Ref(SERVICE_ACCOUNT, ACCOUNTS_NAMESPACE, name) for name in (DPUS_ACCOUNT, OPERATOR_ACCOUNT))
 
@@ -27,7 +30,7 @@ def due_at(credential: Credential) -> dt.datetime | None:
         return None
     if credential.issued is None or credential.lifetime is None:
         return None
-    return credential.issued + credential.lifetime * RENEWAL_AGE
+    return credential.issued + min(credential.lifetime * RENEWAL_AGE, LONGEST_AGE)
 
 
 def renewals(infra: InfraCluster, tenant: TenantCluster) -> tuple[Renewal, ...]:

@@ -93,15 +93,15 @@ async def tenant(monkeypatch, *, age=31, account="dpu-operator", annotation="ena
         yield stage, Issuer(stage, monkeypatch)
 
 
-async def test_both_tokens_are_renewed_after_a_third_of_their_lifetime(monkeypatch):
-    async with tenant(monkeypatch, age=29) as (stage, issuer):
-        store(stage, DPUS, "dpu-ovnkube", age=29)
+async def test_both_tokens_are_renewed_after_twelve_hours(monkeypatch):
+    async with tenant(monkeypatch, age=0) as (stage, issuer):
+        store(stage, DPUS, "dpu-ovnkube", age=0)
         config = example_config()
         config["spec"]["nodeKubeConfigFile"] = DPUS
         await stage.start(config)
         await stage.settled()
         assert (issuer.requests, "renews it on 2026-05-21" in message(stage)) == ([], True)
-        await wait(stage, days=1)
+        await wait(stage, hours=12)
         await stage.until(lambda: issued(stage) == issued(stage, DPUS) == stage.now)
         await stage.settled()
         assert (issuer.requests, stage.condition(VALID)) == (["dpu-ovnkube", "dpu-operator"], ("True", "Valid"))
@@ -186,10 +186,10 @@ async def test_administrators_change_is_not_overwritten(monkeypatch):
         issuer.proceed.clear()
         await stage.start()
         await stage.until(lambda: issuer.requests)
-        store(stage, OPERATOR, "dpu-operator", age=1)
+        store(stage, OPERATOR, "dpu-operator", age=0.25)
         issuer.proceed.set()
         await wait(stage, minutes=1)
-        assert issued(stage) == NOW - dt.timedelta(days=1)
+        assert issued(stage) == NOW - dt.timedelta(days=0.25)
 
 
 async def test_restored_token_is_reported_and_not_fought_over(monkeypatch):
