@@ -20,6 +20,7 @@ from typing import Any
 
 from dpu_agent.machine import Wake
 from dpu_agent.report import kubelet
+from dpu_agent.report.certificate_relay import CertificateRelay
 from dpu_agent.report.kubelet import KubeletError
 from dpu_agent.report.node_patch import TIMEOUT, NodePatcher, PatchError
 from dpu_agent.report.tenant_api import TenantApiWatch
@@ -47,6 +48,8 @@ class WriteIntervals:
     """The interval between writes of an unchanged report."""
     spacing: float = 5.0
     """The minimum interval between writes, however often the report changes."""
+    request_check: float = 5.0
+    """The interval between checks for a certificate request of ovnkube."""
     first_delay: float = 1.0
     """The maximum delay before the first retry. It doubles with each further failure."""
     longest_delay: float = 60.0
@@ -126,6 +129,7 @@ class NodeReporter:
         self._root = root
         self._kubeconfig = kubeconfig
         self._tenant = tenant
+        self._relay = CertificateRelay(root)
         self._timeout = timeout
         self._pace = WriteSchedule(pacing or WriteIntervals())
         self._wake = threading.Condition()  # guards all that follows, and the pace
@@ -222,10 +226,11 @@ class NodeReporter:
                 if self._newest is None:
                     self._wake.wait()
                     continue
-                wait = self._pace.due(changed=self._newest[0] != self._on_node) - time.monotonic()
+                changed = self._newest[0] != self._on_node or self._relay.is_due()
+                wait = self._pace.due(changed=changed) - time.monotonic()
                 if wait <= 0:
                     return self._newest
-                self._wake.wait(wait)
+                self._wake.wait(min(wait, self._pace.pacing.request_check))
         return None
 
     def _write(self, patcher: NodePatcher, report: NodeReport, observed_at: float) -> Mapping[str, Any]:
@@ -236,7 +241,9 @@ class NodeReporter:
             report = dataclasses.replace(report, tenant_api=api_status, clock_offset=api.clock_offset)
         age = dt.timedelta(seconds=time.monotonic() - observed_at)
         report = dataclasses.replace(report, time=dt.datetime.now(dt.UTC) - age, boot_time=self._boot_time())
-        return patcher.send(credentials, report.to_annotations())
+        annotations = patcher.send(credentials, report.to_annotations() | self._relay.annotations())
+        self._relay.receive(annotations)
+        return annotations
 
     def _boot_time(self) -> dt.datetime:
         booted = dt.datetime.now(dt.UTC) - dt.timedelta(seconds=time.clock_gettime(time.CLOCK_BOOTTIME))
