@@ -39,7 +39,9 @@ spec:
         'replicasets': ['dpu-drain-gate', 'dpu-drain-signal']
       }
   - name: nodeAnnotations
-    expression: "['dpu.openshift.io/host-drained', 'dpu.openshift.io/host-pods-checked']"
+    expression: >-
+      ['dpu.openshift.io/host-drained', 'dpu.openshift.io/host-pods-checked',
+       'dpu.openshift.io/certificate-issued', 'dpu.openshift.io/certificate-error']
   - name: builtInRoles
     expression: "['master', 'worker', 'arbiter', 'control-plane']"
   - name: role
@@ -71,6 +73,7 @@ spec:
   - message: The operator may write only objects with its own names, and the kubeconfig in an existing Secret.
     expression: >-
       !(variables.resource in variables.names) || variables.new.metadata.name in variables.names[variables.resource] ||
+      (variables.resource == 'secrets' && variables.new.metadata.name.matches('^ovnkube-node-bootstrap-[0-9]+$')) ||
       variables.renewsToken
   - message: The operator may write only its own MachineConfigs, for custom pools.
     expression: >-

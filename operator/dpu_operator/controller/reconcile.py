@@ -1,9 +1,9 @@
 """The reconcile loop of one OVNKubeConfig: observe, plan, apply, report.
 
-`Reconciler.run` waits for a change and then calls `_reconcile`, which has these four steps in order. Five workers
+`Reconciler.run` waits for a change and then calls `_reconcile`, which has these four steps in order. Six workers
 write beside the loop, because it must not wait for them: `CopySync` (copies of tenant objects), `NodeNotes` (Events
-on Nodes), `DrainWorker` (drains of hosts), `HostsWorker` (`spec.hosts`) and `TokenRenewer`. `deletion.Deletion`
-takes over when the resource is deleted.
+on Nodes), `DrainWorker` (drains of hosts), `HostsWorker` (`spec.hosts`), `TokenRenewer` and `CertificateIssuer`.
+`deletion.Deletion` takes over when the resource is deleted.
 """
 
 import asyncio
@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 
 from dpu_operator import plan as planning
+from dpu_operator.apply.certificate_issuer import CertificateIssuer
 from dpu_operator.apply.copy_sync import Copier, CopySync
 from dpu_operator.apply.drain_worker import DrainSlots, DrainWorker
 from dpu_operator.apply.executor import Executor, FailedStep
@@ -77,6 +78,7 @@ class Reconciler:
         view = OperatorsView(cluster, self.watches.infra_cluster, self.watches.tenant_cluster)
         self._hosts = HostsWorker(controller, view, on_change=self.wake)
         self._tokens = TokenRenewer(cluster, clock=controller.clock, wrote=self._wrote, on_change=self.wake)
+        self._certificates = CertificateIssuer(cluster, controller.tenant_client, controller.clock)
         self.status = StatusWriter(cluster, self._throttle, clock=controller.clock, on_report=controller.news.set)
         self.status.record.host = self.watches.tenant_node
         self.running = False
@@ -164,6 +166,8 @@ class Reconciler:
         if plan.host_work is not None:
             self._drains.offer(plan.host_work.steps, self.watches.verified_client)
         self._tokens.offer(plan.renewals, self.watches.verified_client)
+        orders = plan.certificate_orders
+        self._certificates.offer(orders, self.watches.dpus_access() if orders else None)
 
         # Report
         if not failures and (wait := self._wait_for_responses(to_report=True)):
@@ -286,6 +290,7 @@ class Reconciler:
         await self._drains.cancel()
         await self._hosts.cancel()
         await self._tokens.cancel()
+        await self._certificates.cancel()
 
     async def close(self) -> None:
         """Stop the loop, the watches and the writes of this resource."""
@@ -296,6 +301,7 @@ class Reconciler:
         await self._drains.close()
         await self._hosts.close()
         await self._tokens.cancel()
+        await self._certificates.cancel()
         await self.watches.close()
 
 

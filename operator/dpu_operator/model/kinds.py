@@ -62,6 +62,9 @@ NODE_MAINTENANCE = Kind(
 )
 """Requests a drain from the medik8s Node Maintenance Operator, if the tenant has it."""
 LEASE = Kind("coordination.k8s.io", "v1", "leases", "Lease")
+SIGNING_REQUEST = Kind(
+    "certificates.k8s.io", "v1", "certificatesigningrequests", "CertificateSigningRequest", namespaced=False
+)
 VALIDATING_WEBHOOK = Kind(
     "admissionregistration.k8s.io",
     "v1",

@@ -41,6 +41,10 @@ OPERATOR_ACCOUNT, DPUS_ACCOUNT = "dpu-operator", "dpu-ovnkube"
 """The names of those accounts, and of their roles and bindings."""
 RENEWAL_ANNOTATION = "dpu.openshift.io/token-renewal"
 """On a kubeconfig's Secret: `enabled` or `disabled`. Without it, the token is renewed if the tenant permits that."""
+CREDENTIAL_ANNOTATION = "dpu.openshift.io/dpu-credential"
+"""On the Secret of the DPUs' kubeconfig: whether each DPU gets a `certificate` for its host, or the `token` itself."""
+GENERATION_ANNOTATION = "dpu.openshift.io/token-generation"
+"""On the same Secret: a number that rises when a DPU is shut out. The pods then mount a Secret with another name."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -169,6 +169,17 @@ class Renewal:
 
 
 @dataclass(frozen=True, slots=True)
+class CertificateOrder:
+    """A DPU's request for the certificate of its host's ovnkube. The request has not been validated."""
+
+    dpu: str
+    host: str
+    request: str
+    error: str = ""
+    """What the DPU's Node shows about earlier attempts."""
+
+
+@dataclass(frozen=True, slots=True)
 class Counts:
     """What `status.dpus` and the printer columns show."""
 
@@ -251,6 +262,7 @@ class TenantPlan:
     """Kubeconfig Secret → the expiry time of its credential, if known."""
     renewals: tuple[Renewal, ...] = ()
     """The tokens that are due for renewal."""
+    certificate_orders: tuple[CertificateOrder, ...] = ()
     claimed_hosts: frozenset[str] = frozenset()
     """The tenant nodes that the DPUs are mapped to, whether or not they can serve them yet."""
     host_work: HostWork | None = None

@@ -153,6 +153,9 @@ class Reason(enum.StrEnum):
     WAITING_FOR_AGENT = ("WaitingForAgent", Course.SLOW,
         "`ovnkube` waits until the DPU's `dpu-agent` is ready",
         "see [HostsConfigured](#hostsconfigured), and `dpu-agent status` there")
+    WAITING_FOR_CERTIFICATE = ("WaitingForCertificate", Course.SLOW,
+        "`ovnkube` has no valid certificate, and waits until [the operator has obtained one](dpu-credentials.md)",
+        "follow the message, which has the tenant's response")
     WAITING_FOR_MAPPING = ("WaitingForMapping", Course.SLOW,
         "the DPU has no tenant node", "see [NodesMapped](#nodesmapped)")
     WAITING_FOR_HAND_OVER = ("WaitingForHandOver", Course.PLANNED,
@@ -325,6 +328,9 @@ class Reason(enum.StrEnum):
     TENANT_NODE_SHARED = ("TenantNodeShared", Course.PERSISTENT,
         "several DPUs are given one tenant node; the one that has it keeps it, but only within one resource",
         "correct the others")
+    TENANT_NODE_BOUND = ("TenantNodeBound", Course.PERSISTENT,
+        "a DPU claims another host than the one that it has served, or the host of another DPU",
+        "correct the mapping, or [confirm it](dpu-credentials.md#give-a-dpu-another-host)")
     MAC_ADDRESS_AMBIGUOUS = ("MacAddressAmbiguous", Course.PERSISTENT,
         "several tenant nodes have the MAC addresses of a DPU's host, or several DPUs report them",
         "annotate the DPU's Node with the right tenant node")

@@ -34,6 +34,7 @@ from dpu_operator.plan.maintenance import cases, gate, host_drains, reboots, tai
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.objects import owner_meta
+from dpu_operator.plan.ovnkube import node_certificates
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_one, copy_ref, required
 from dpu_operator.plan.pods import pace, waiting
@@ -127,6 +128,7 @@ def with_layout(
         wake_at=_wake_at(infra, tenant, evaluation, maintenance, counts.last_heard),
         credentials_end=tenant_credentials_valid.expiry_times(infra, tenant),
         renewals=token_renewal.renewals(infra, tenant),
+        certificate_orders=tuple(node_certificates.orders(infra, tenant, members, layout.mapping)),
         claimed_hosts=layout.mapping.claimed,
     )
     return planned, situation, evaluation

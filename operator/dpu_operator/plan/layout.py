@@ -23,7 +23,7 @@ from dpu_operator.plan.nodes.events import node_notes
 from dpu_operator.plan.nodes.host_label import has_hosts
 from dpu_operator.plan.nodes.mac_addresses import reported
 from dpu_operator.plan.nodes.mapping import Assignment, NodeMapping, map_nodes
-from dpu_operator.plan.nodes.variables import assignments, containers, node_env_ref
+from dpu_operator.plan.nodes.variables import assignments, bindings, containers, node_env_ref
 from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref, lookups_for
 from dpu_operator.plan.ovnkube.namespace_objects import Desired, desired_objects
 from dpu_operator.plan.pods import pace, rollout, underlay
@@ -63,6 +63,7 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     mapping = map_nodes(
         members, tenant=tenant, env_overrides=infra.env_overrides, current=current, by_operator="hosts" in infra.spec,
         containers=containers(infra.pods) if infra.pods_visibility is Visibility.PRESENT else None,
+        bound=bindings(infra),
     )  # fmt: skip
     following = rollout.follow(tenant, detection, rollout.running_release(operand(infra)))
     lookups = lookups_for(infra)

@@ -25,6 +25,8 @@ source "${HERE}/chassis.sh"
 source "${HERE}/take-back.sh"
 # shellcheck source=switch.sh
 source "${HERE}/switch.sh"
+# shellcheck source=certificate.sh
+source "${HERE}/certificate.sh"
 
 # Check whether this ovnkube accepts a flag. --help does not list all of them, but --version parses them and exits.
 accepts() {
@@ -96,10 +98,10 @@ own_certificates() {
   printf '%s\n' "${owner}" >"${CERT_DIR}/.owner"
 }
 
-# Write this DPU's bootstrap kubeconfig. It impersonates the tenant node's kubelet, so only root may read it.
+# Write this DPU's bootstrap kubeconfig. With a token, it impersonates the tenant node's kubelet.
 write_bootstrap_kubeconfig() {
   local text
-  text=$(<"${BOOTSTRAP_DIR}/kubeconfig")
+  if has_token; then text=$(<"${BOOTSTRAP_DIR}/kubeconfig"); else text=$(<"${BOOTSTRAP_DIR}/anonymous"); fi
   rm -f "${BOOTSTRAP_FILE}"
   (umask 077 && printf '%s\n' "${text//@TENANT_K8S_NODE@/"${TENANT_K8S_NODE}"}" >"${BOOTSTRAP_FILE}")
 }
@@ -128,20 +130,24 @@ prove_identity() {
     fi
   done
   own_certificates
+  await_certificate
   write_bootstrap_kubeconfig
   # Before K8S_NODE_DPU (4.18), ovnkube took the name in its certificate from K8S_NODE. Our scripts need the DPU's name
   # in that variable, so only ovnkube gets the tenant node's name.
   program=(env "K8S_NODE=${TENANT_K8S_NODE}" "K8S_NODE_DPU=${TENANT_K8S_NODE}" ovnkube)
 }
 
+# A wait has used up the startup probe's time, and only a new container gets it back. The argument is what has ended it.
+restart_after_wait() {
+  [[ -e "${WAITING}" ]] || return 0
+  rm -f "${WAITING}"
+  log "$1 Restarting the container."
+  exit 0
+}
+
 kubelet_ip=${NODE_IP}
 await_tenant_node clean_up_after_take_back
-if [[ -e "${WAITING}" ]]; then
-  # The wait has used up the startup probe's time, and only a new container gets it back.
-  rm -f "${WAITING}"
-  log "This DPU is now mapped to tenant node ${TENANT_K8S_NODE}. Restarting the container."
-  exit 0
-fi
+restart_after_wait "This DPU is now mapped to tenant node ${TENANT_K8S_NODE}."
 
 prove_identity
 no_conntrack

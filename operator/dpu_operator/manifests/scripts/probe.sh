@@ -76,7 +76,7 @@ nbdb | sbdb)
   [[ "${state}" == *"state: active"* ]]
   ;;
 ovnkube-alive)
-  # A container that waits for a tenant node must not be killed.
+  # A container that waits for a tenant node or a certificate must not be killed.
   [[ -e "${WAITING}" ]] && exit 0
   ovnkube_answers
   check_management_port

@@ -328,6 +328,15 @@ class ResourceWatches:
         found = cluster_id(self.tenant_object(TenantKey.CLUSTER_VERSION))
         return self.tenant.client if self.tenant and is_expected(self.config, found) else None
 
+    def dpus_access(self) -> Access | None:
+        """Return the DPUs' account at the operator's address of the tenant. Theirs may be unreachable from here."""
+        client, own = self.verified_client, self._node_reading().access
+        if client is None or own is None:
+            return None
+        return dataclasses.replace(
+            client.access, token=own.token, client_cert_pem=own.client_cert_pem, client_key_pem=own.client_key_pem
+        )
+
     def tenant_object(self, key: TenantKey) -> Obj | None:
         """Return a tenant object, if it has been read with the current credential."""
         return self.tenant.object(key) if self.tenant else None

@@ -17,6 +17,7 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import NodeMapping
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import uses_certificates
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant import token_renewal
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
@@ -114,6 +115,8 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
     end = f"expires on {_date(tenant.credential.expires)}" if tenant.credential.expires else "has no known expiry date"
     if tenant.link.state is LinkState.UP:
         accepted = f"{what} is accepted by the tenant's API server, and {end}.{_renewal_date(tenant.credential)}"
+        if uses_certificates(infra):
+            accepted += " Each DPU gets a certificate for its own host, and no token."
         if infra.dpu_permissions.everything:
             unlimited = (
                 f"{accepted} The DPUs' kubeconfig in Secret {infra.namespace}/{node_name or name} is a cluster "

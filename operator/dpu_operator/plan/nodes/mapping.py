@@ -1,6 +1,7 @@
 """Maps each DPU to the tenant node of its host.
 
-The annotation on the DPU's Node has priority, then ConfigMap env-overrides, then a match by MAC address.
+The annotation on the DPU's Node has priority, then ConfigMap env-overrides, then a match by MAC address. A DPU can
+forge the first and the last. So a DPU with certificates is bound to its first host, and only env-overrides moves it.
 """
 
 import re
@@ -107,18 +108,20 @@ def map_nodes(
     env_overrides: Seen,
     current: Mapping[str, Assignment] | None = None,
     containers: Mapping[str, str] | None = None,
+    bound: Mapping[str, str] | None = None,
     by_operator: bool = False,
 ) -> NodeMapping:
     """Map every DPU of the pool.
 
     `current` is the previous mapping. If two DPUs claim one tenant node, the one that already
     has it keeps it. `containers` has the ID of the running ovnkube container on each DPU, or is None if the pods have
-    not been listed. `by_operator` is whether the resource has `spec.hosts`, which changes a remedy.
+    not been listed. `bound` has the host of each bound DPU. `by_operator` is whether the resource has `spec.hosts`,
+    which changes a remedy.
     """
     current = current or {}
     dpus = tuple(sorted(dpus, key=name_of))
     findings = mac_addresses.find(dpus, tenant)
-    claims = _claims(dpus, env_overrides, findings, current)
+    claims = _claims(dpus, env_overrides, findings, current, _Bindings(bound or {}, env_overrides))
     problems = {dpu: claim for dpu, claim in claims.items() if isinstance(claim, Problem)}
     named = {dpu: claim for dpu, claim in claims.items() if isinstance(claim, MappedNode)}
     host_label = dpu_host_label(tenant)
@@ -145,17 +148,48 @@ def map_nodes(
     )
 
 
+class _Bindings:
+    def __init__(self, hosts: Mapping[str, str], env_overrides: Seen) -> None:
+        self._hosts, self._overrides = hosts, env_overrides.object
+        self._dpus = {host: dpu for dpu, host in hosts.items()}
+
+    def violation(self, dpu: str, claim: MappedNode | Problem | None) -> Problem | None:
+        """Return a problem if the DPU or the claimed host is bound otherwise, unless env-overrides has the claim."""
+        if not isinstance(claim, MappedNode):
+            return None
+        host, own = claim.tenant_node, self._hosts.get(dpu)
+        if own == host or not (own or host in self._dpus):
+            return None
+        if override_variables(self._overrides, dpu).get(TENANT_NODE_VARIABLE) == host:
+            return None
+        obstacle = f"it is bound to {own}" if own else f"that host is bound to {self._dpus[host]}"
+        return Problem(
+            Reason.TENANT_NODE_BOUND,
+            f"{_describe_claim(dpu, claim)} {host}, but {obstacle}, and a DPU can make such a claim itself.",
+            f"If it is right, set {TENANT_NODE_VARIABLE}={host} under the key {dpu} of ConfigMap {ENV_OVERRIDES}.",
+        )
+
+
 def _claims(
-    dpus: Evaluated[Obj], env_overrides: Seen, findings: Mapping[str, MacMatch], current: Mapping[str, Assignment]
+    dpus: Evaluated[Obj],
+    env_overrides: Seen,
+    findings: Mapping[str, MacMatch],
+    current: Mapping[str, Assignment],
+    bindings: _Bindings,
 ) -> dict[str, MappedNode | Problem]:
     """Return the tenant node that each DPU claims, or why it has none. The tenant's nodes are not checked yet."""
     explicit = {name_of(dpu): _explicit_claim(dpu, env_overrides) for dpu in dpus}
+    # Checked first, or a forged annotation would displace a DPU that was found by its MAC address.
+    explicit = {dpu: bindings.violation(dpu, claim) or claim for dpu, claim in explicit.items()}
     taken = {claim.tenant_node: (dpu, claim.source) for dpu, claim in explicit.items() if isinstance(claim, MappedNode)}
     found = {
         dpu: claim or _claim_by_mac(dpu, findings.get(dpu), current.get(dpu), taken) for dpu, claim in explicit.items()
     }
     misplaced = Misplaced(env_overrides.object)
-    return {dpu: _with_cause(dpu, claim, env_overrides, misplaced) for dpu, claim in found.items()}
+    return {
+        dpu: bindings.violation(dpu, claim) or _with_cause(dpu, claim, env_overrides, misplaced)
+        for dpu, claim in found.items()
+    }
 
 
 def _with_cause(

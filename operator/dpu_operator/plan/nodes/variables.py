@@ -5,9 +5,9 @@ pods. Instead, the start scripts watch their own DPU's variables and exit when t
 volume within about a minute.
 
 The comments in it are the operator's state, which no script reads: whether the tenant node was found by MAC address,
-and which node the running container was started for.
+which node the running container was started for, and which host a DPU with certificates is bound to.
 
-A DPU without a tenant node has a key only if its host runs its own ovnkube. That key holds `HOST_WITH_OWN_NETWORK`, the
+A DPU without a tenant node has a variable only if its host runs its own ovnkube. That is `HOST_WITH_OWN_NETWORK`, the
 signal for `scripts/take-back.sh` to remove what ovnkube left in Open vSwitch.
 """
 
@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.objects import Ref
@@ -44,6 +44,7 @@ _CHASSIS_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}")
 _OWN_NETWORK = re.compile(rf"^{OWN_NETWORK_VARIABLE}=(\S+)$", re.MULTILINE)
 _BY_MAC = f"# {TENANT_NODE_VARIABLE} by {MAC_ADDRESS}"
 _BEFORE = re.compile(r"# (\S+) until (\S+) ends")
+_BOUND = re.compile(r"^# bound to (\S+)$", re.MULTILINE)
 _CONTAINER_ID = re.compile(r"[A-Za-z0-9:/._-]{1,200}")
 _OVNKUBE = ("ovnkube-controller", "ovnkube-node")
 
@@ -161,8 +162,13 @@ def gateway_mode(conf_text: str) -> str:
         return ""
 
 
-def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = NOWHERE) -> NodeEnv:
-    """Build the ConfigMap with each DPU's variables. Overrides are validated against the tenant's network, `around`."""
+def node_env(
+    infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = NOWHERE, *, binds: bool = False
+) -> NodeEnv:
+    """Build the ConfigMap with each DPU's variables. Overrides are validated against the tenant's network, `around`.
+
+    With `binds`, it also records the host that each DPU is bound to.
+    """
     found = NodeEnv({"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta(infra, NODE_ENV)})
     chosen = {
         dpu: _permitted(dpu, mapped, infra.env_overrides.object, around, found)
@@ -191,6 +197,9 @@ def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = 
         data[dpu] = "".join(f"{line}\n" for line in [*lines, *_comments(assignment)])
     live = infra.live.get(node_env_ref(infra.namespace))
     data |= _own_network_signals(mapping, around, live)
+    if binds:
+        for dpu, host in (bindings(infra) | mapping.tenant_nodes).items():
+            data[dpu] = f"{data.get(dpu, '')}# bound to {host}\n"
     if data:
         # Reuse the live dict if it is equal, so that each partial plan can compare it by identity, not key by key.
         there = map_at(live, "data")
@@ -324,6 +333,20 @@ def assignments(config_map: Obj | None) -> dict[str, Assignment]:
         if tenant_node:
             found[dpu] = Assignment(tenant_node, by_mac, *before)
     return found
+
+
+def bound_host(config_map: Obj | None, dpu: str) -> str:
+    """Return the only host that a DPU may get certificates for, or ''."""
+    found = _BOUND.search(text_at(config_map, "data", dpu))
+    return found[1] if found else ""
+
+
+def bindings(infra: InfraCluster) -> dict[str, str]:
+    """Return the host of each bound DPU. A binding ends with the DPU's Node, which its kubelet can't delete."""
+    live, nodes = infra.live.get(node_env_ref(infra.namespace)), indexed(infra.nodes)
+    found = {dpu: host for dpu in map_at(live, "data") if (host := bound_host(live, dpu))}
+    are_known = infra.nodes_visibility is Visibility.PRESENT
+    return {dpu: host for dpu, host in found.items() if not are_known or nodes.named(dpu)}
 
 
 def containers(pods: Iterable[Obj]) -> dict[str, str]:

@@ -9,16 +9,20 @@ theirs while the tenant switches node identity on or off:
 
 The token is in a separate file, which client-go reloads, so renewing it restarts nothing. The start script watches the
 other files.
+
+If the DPUs get certificates, the Secret has no credential, and the kubeconfig `anonymous` in place of `config`. The
+watched files stay the same, so that change restarts nothing either.
 """
 
 import base64
 import json
+import re
 from typing import NamedTuple
 
 from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.model.fields import text_at
+from dpu_operator.model.fields import map_at, text_at
 from dpu_operator.model.kinds import SECRET, Obj
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import CREDENTIAL_ANNOTATION, GENERATION_ANNOTATION, Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.objects import meta, stamp
@@ -34,6 +38,10 @@ PLACEHOLDER = "@TENANT_K8S_NODE@"
 """Occurs once in the kubeconfig. The start script replaces it with the tenant node's name."""
 GROUPS = ("system:nodes", "system:authenticated")
 """The groups that the tenant's CSR approver requires of user `system:node:<node>` (ovnkube's pkg/csrapprover)."""
+CERTIFICATE, TOKEN = "certificate", "token"
+"""The values of CREDENTIAL_ANNOTATION."""
+_ANONYMOUS = "anonymous"
+_NAME = re.compile(rf"{BOOTSTRAP}(?:-([1-9][0-9]{{0,17}}))?")
 
 
 class Parts(NamedTuple):
@@ -57,8 +65,38 @@ def kubeconfig_name(infra: InfraCluster) -> str:
     return text_at(infra.spec, "nodeKubeConfigFile") or text_at(infra.spec, "kubeConfigFile")
 
 
-def bootstrap_ref(namespace: str) -> Ref:
-    return Ref(SECRET, namespace, BOOTSTRAP)
+def bootstrap_ref(namespace: str, generation: int = 0) -> Ref:
+    return Ref(SECRET, namespace, f"{BOOTSTRAP}-{generation}" if generation else BOOTSTRAP)
+
+
+def existing_refs(infra: InfraCluster) -> frozenset[Ref]:
+    """Return the Secrets of all generations. The earlier ones have revoked tokens, and old pods still mount them."""
+    return frozenset(ref for ref in infra.live if ref.kind == SECRET and _NAME.fullmatch(ref.name))
+
+
+def current_generation(infra: InfraCluster) -> int:
+    """Return the number in the Secret's name. It never falls, even if the annotation is lost.
+
+    A watch is authorized only at its start (k8s.io/apiserver, pkg/endpoints/handlers/get.go), so a DPU that was shut
+    out can still receive whatever is written under an earlier name.
+    """
+    names = (f"{BOOTSTRAP}-{_annotation(infra, GENERATION_ANNOTATION)}", *(ref.name for ref in existing_refs(infra)))
+    return max((int(found[1] or 0) for name in names if (found := _NAME.fullmatch(name))), default=0)
+
+
+def current_ref(infra: InfraCluster) -> Ref:
+    return bootstrap_ref(infra.namespace, current_generation(infra))
+
+
+def uses_certificates(infra: InfraCluster) -> bool:
+    """Return whether the token is withheld from the DPUs. Neither a lost annotation nor a typo releases it."""
+    if chosen := _annotation(infra, CREDENTIAL_ANNOTATION):
+        return chosen != TOKEN
+    return _ANONYMOUS in map_at(infra.live.get(current_ref(infra)), "data")
+
+
+def _annotation(infra: InfraCluster, key: str) -> str:
+    return text_at(infra.live.get(Ref(SECRET, infra.namespace, kubeconfig_name(infra))), "metadata", "annotations", key)
 
 
 def bootstrap_secret(infra: InfraCluster, *, node_identity: bool = True) -> Obj | Problem:
@@ -91,8 +129,23 @@ def bootstrap_secret(infra: InfraCluster, *, node_identity: bool = True) -> Obj 
             "node certificate.",
             "Set spec.nodeKubeConfigFile to a kubeconfig that reaches the tenant's API server without it.",
         )
-    made: Obj = {"apiVersion": "v1", "kind": "Secret", "metadata": meta(infra, BOOTSTRAP), "type": "Opaque"}
-    return stamp(made | {"data": _data(parts)})
+    if uses_certificates(infra) and not node_identity:
+        return Problem(
+            Reason.KUBECONFIG_UNSUITED,
+            f"The token in {where} is withheld from the DPUs, but the tenant has no node identity to give them "
+            "certificates.",
+            "Turn node identity on again, or run `dpu-operator add-tenant` to give them the token.",
+        )
+    metadata = meta(infra, current_ref(infra).name)
+    data = _public_data(parts) if uses_certificates(infra) else _data(parts)
+    return stamp({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": "Opaque", "data": data})
+
+
+def _public_data(parts: Parts) -> dict[str, str]:
+    watched = {key: value for key, value in _data(parts).items() if key in ("kubeconfig", "server", "ca.crt")}
+    # ovnkube renews its certificate only if it has a bootstrap kubeconfig.
+    anonymous = _document(_ANONYMOUS, {"server": parts.server, "certificate-authority": f"{MOUNT}/ca.crt"}, {})
+    return watched | {_ANONYMOUS: _encoded(json.dumps(anonymous, indent=1))}
 
 
 def _data(parts: Parts) -> dict[str, str]:

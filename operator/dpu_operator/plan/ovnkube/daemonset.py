@@ -11,7 +11,7 @@ from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.plan.objects import manifest, meta, scripts, stamp
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT, current_ref
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, ImageChoice
 from dpu_operator.plan.ovnkube.service_account import SERVICE_ACCOUNT_NAME
 from dpu_operator.plan.ovnkube.settings import DpuSettings, is_pod_value
@@ -96,6 +96,9 @@ def daemon_set(
             container["args"] = arguments
     if method is IdentityMethod.BOOTSTRAP:
         _use_bootstrap_secret(pod, infra.owner)
+    for volume in pod["volumes"]:
+        if dig(volume, "secret", "secretName") == BOOTSTRAP:
+            volume["secret"]["secretName"] = current_ref(infra).name
     return stamp(result)
 
 

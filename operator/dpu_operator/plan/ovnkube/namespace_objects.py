@@ -13,7 +13,14 @@ from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.nodes.variables import TenantNetwork, gateway_mode, node_env, node_env_ref
 from dpu_operator.plan.objects import content_hash
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import bootstrap_ref, bootstrap_secret, kubeconfig_name
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import (
+    bootstrap_ref,
+    bootstrap_secret,
+    current_ref,
+    existing_refs,
+    kubeconfig_name,
+    uses_certificates,
+)
 from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, SCRIPTS, daemon_set, db_addresses, dpu_conf_map, scripts_map
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.service_account import (
@@ -89,11 +96,12 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
     """
     if detection.topology is None or detection.problem:
         return Desired(
-            keep=possible_objects(infra.namespace), problems=(detection.problem,) if detection.problem else ()
+            keep=possible_objects(infra.namespace) | existing_refs(infra),
+            problems=(detection.problem,) if detection.problem else (),
         )
     topology = detection.topology
     copies, problems = copy_objects(infra, tenant, topology)
-    keep = set(kept_copies(infra.namespace, tenant, topology))
+    keep = {*kept_copies(infra.namespace, tenant, topology), *(existing_refs(infra) - {current_ref(infra)})}
     objects = [service_account(infra), role_binding(infra), *copies]
 
     # If the old image keeps running because there is no new one, it needs the settings of its own release.
@@ -116,7 +124,8 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
             settings.conf if isinstance(settings, DpuSettings) else text_at(conf, "data", "ovnkube.conf")
         )
         host_label = text_at(dpu_host_label(tenant), "key")
-        variables = node_env(infra, mapping, TenantNetwork(topology, mode, tenant.nodes, host_label))
+        network = TenantNetwork(topology, mode, tenant.nodes, host_label)
+        variables = node_env(infra, mapping, network, binds=uses_certificates(infra))
         objects.append(variables.config_map)
         problems += variables.problems
         node_remarks = tuple(variables.remarks)
@@ -128,7 +137,7 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
     if isinstance(bootstrap, dict):
         objects.append(bootstrap)
     else:
-        keep.add(bootstrap_ref(infra.namespace))
+        keep.add(current_ref(infra))
 
     operand = _operand(
         infra, tenant, topology=topology, settings=settings, image=image, objects=objects, method=identity.method,
@@ -149,7 +158,7 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
 
 def _unless_changed(infra: InfraCluster, bootstrap: Obj) -> Obj | Problem:
     """Return the Secret if the DPUs have it already. Another one must wait until its cluster is known."""
-    if bootstrap["data"] == map_at(infra.live.get(bootstrap_ref(infra.namespace)), "data"):
+    if bootstrap["data"] == map_at(infra.live.get(current_ref(infra)), "data"):
         return bootstrap
     return Problem(
         Reason.TENANT_NOT_READ,

@@ -14,6 +14,7 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance.pods import has_ended, is_terminating
 from dpu_operator.plan.maintenance.stages import DrainStage
+from dpu_operator.plan.ovnkube import node_certificates
 from dpu_operator.plan.pods import rollout, underlay, waiting
 from dpu_operator.plan.reports import REPORT_CHECK_AGE, is_recent, report_on
 
@@ -63,6 +64,8 @@ def _at_rest(situation: Situation, records: Evaluated[Health]) -> Iterator[tuple
             continue  # it may fall silent before the next full plan
         if (report := report_on(node)) and underlay.unreachable_tenant(report):
             continue  # only its Lease keeps it healthy
+        if node_certificates.describe_wait(node):
+            continue
         if _is_in_use(node) and not cases.drain_signal(node) and all(map(_is_quiet, record.facts)):
             yield node, own[0]
 

@@ -15,7 +15,7 @@ from dpu_operator.plan.delivery.conflict import claim_of
 from dpu_operator.plan.health.hosts import sibling_dpus
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.host_label import dpu_host_label
-from dpu_shared import node_report
+from dpu_shared import node_certificate, node_report
 
 _IGNORED_INFRA_FIELDS = ("now", "nodes", "pods", "gate_pods", "dpu_permissions", "configurations")
 _IGNORED_TENANT_FIELDS = (
@@ -33,7 +33,7 @@ _STATE_ANNOTATIONS = (
     "machineconfiguration.openshift.io/",
     node_report.PREFIX, node_report.TENANT_API, node_report.CLOCK_OFFSET, node_report.UPLINK_MTU,
     node_report.BRIDGE_MTU, node_report.HOST_DRAINED, reboots.PODS_CHECKED, cases.HELD_FOR, steps.CORDONED_BEFORE,
-    steps.EXCLUDED, pods.DRAINED_SINCE, node_report.UPLINK_PORT, TAINTED_BY,
+    steps.EXCLUDED, pods.DRAINED_SINCE, node_report.UPLINK_PORT, TAINTED_BY, node_certificate.PREFIX,
 )  # fmt: skip
 """Prefixes of the Node annotations that report state, and do not affect the layout."""
 

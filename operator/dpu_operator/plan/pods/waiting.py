@@ -17,6 +17,7 @@ from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import override_variables
+from dpu_operator.plan.ovnkube import node_certificates
 from dpu_operator.plan.pods import crashes, serving, underlay
 from dpu_operator.plan.pods.diagnosis import ServedHost, describe, diagnose
 from dpu_operator.plan.pods.symptoms import (
@@ -39,6 +40,7 @@ ORDER = (
     Reason.DPU_AWAY,
     Reason.WAITING_FOR_HOST,
     Reason.WAITING_FOR_CLUSTER_MANAGER,
+    Reason.WAITING_FOR_CERTIFICATE,
     Reason.WAITING_FOR_AGENT,
     Reason.WAITING_FOR_MAPPING,
     Reason.SOME_PODS_NOT_READY,
@@ -294,6 +296,8 @@ def _diagnose_pod(
         return Problem(Reason.OVN_KUBE_FAILING, *problem)
     if report and (problem := underlay.api_access_problem(report)):
         return Problem(Reason.SOME_PODS_NOT_READY, *problem)
+    if served.host and (wait := node_certificates.describe_wait(node)):
+        return wait
     init, main = list_at(pod, "status", "initContainerStatuses"), list_at(pod, "status", "containerStatuses")
     for container in (*init, *sorted(main, key=lambda c: dig(c, "name") not in _OVNKUBE)):
         finding = _diagnose_container(pod, container, served)

@@ -30,7 +30,7 @@ from dpu_operator.plan.nodes.host_label import ordinary_workers
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.nodes.unread import outsiders
-from dpu_operator.plan.nodes.variables import assignments, node_env_ref
+from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
 from dpu_operator.plan.ovnkube.image import choose, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods import admission, rollout, underlay
@@ -76,7 +76,12 @@ def dpu_mapping(infra: InfraCluster, tenant: TenantCluster, members: Evaluated[O
     """Map the DPUs to hosts as the operator does: a DPU keeps the host that it already serves."""
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
     return map_nodes(
-        members, tenant=tenant, env_overrides=infra.env_overrides, current=current, by_operator="hosts" in infra.spec
+        members,
+        tenant=tenant,
+        env_overrides=infra.env_overrides,
+        bound=bindings(infra),
+        current=current,
+        by_operator="hosts" in infra.spec,
     )
 
 

@@ -22,7 +22,7 @@ from dpu_operator.plan.health.causes import independent
 from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
-from dpu_operator.plan.nodes.variables import assignments, node_env_ref
+from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import serving, waiting
 from dpu_operator.plan.tenant.topology import Topology
@@ -61,7 +61,12 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     members = pool_state.members(infra.pool.object, infra.nodes)
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
     mapping = map_nodes(
-        members, tenant=tenant, env_overrides=infra.env_overrides, current=current, by_operator="hosts" in infra.spec
+        members,
+        tenant=tenant,
+        env_overrides=infra.env_overrides,
+        bound=bindings(infra),
+        current=current,
+        by_operator="hosts" in infra.spec,
     )
     waits = Hosts(tenant, mapping, infra.now).excuse(_waits(infra, tenant, mapping))
     conditions = [Condition.from_status(each) for each in infra.conditions]

@@ -40,7 +40,12 @@ class IdentityBox(Box):
     def mount_secret(self, text=None):
         """Mount the Secret that is derived from this kubeconfig, as the kubelet would."""
         secret = planned(with_identity(), infra_with(text, ovnKubeImage="image")).one("Secret", BOOTSTRAP)
-        for key, value in decoded(secret).items():
+        self.mount(decoded(secret))
+
+    def mount(self, files):
+        for obsolete in (each for each in self.bootstrap.iterdir() if each.name not in files):
+            obsolete.unlink()
+        for key, value in files.items():
             fresh = self.folder / f"{key}.new"
             fresh.write_text(value, encoding="utf-8")
             fresh.rename(self.bootstrap / key)  # atomically, as the kubelet does
@@ -50,6 +55,7 @@ class IdentityBox(Box):
             "BOOTSTRAP_DIR": str(self.bootstrap),
             "BOOTSTRAP_FILE": str(self.written),
             "CERT_DIR": str(self.certs),
+            "RETRY_SECONDS": "0.1",
         }
 
 

@@ -1,0 +1,87 @@
+"""ovnkube.sh on a DPU without a token, with the real openssl."""
+
+import contextlib
+import datetime as dt
+import stat
+
+import pytest
+
+from dpu_operator.model.planned import CertificateOrder
+from dpu_operator.plan.ovnkube.node_certificates import signing_request
+from tests.unit.operator.certificates import DAY, issue, request, world_with
+from tests.unit.operator.plan.ovnkube.test_script_identity import IdentityBox
+from tests.unit.operator.plan.ovnkube.test_scripts import stop
+from tests.unit.operator.plan.tenant.identities import decoded
+from tests.unit.operator.plan.worlds import example_tenant
+from tests.unit.operator.worlds import NOW, secret
+from tools.programs.waiting import eventually
+
+pytestmark = pytest.mark.exhaustive
+TOMORROW = dt.datetime.now(dt.UTC) + DAY
+
+
+@pytest.fixture
+def box(tmp_path):
+    made = IdentityBox(tmp_path / "box", example_tenant())
+    made.mount(decoded(world_with("certificate").live(secret("ovnkube-node-bootstrap"))))
+    made.maps()
+    return made
+
+
+@contextlib.contextmanager
+def waiting(box):
+    """Start the container, and yield its request. It must exit without an error after the block."""
+    process = box.start()
+    try:
+        eventually((box.certs / "request.csr").exists, "the request")
+        yield (box.certs / "request.csr").read_text()
+        assert process.wait(timeout=60) == 0
+    finally:
+        stop(process)
+
+
+def obtain(box):
+    with waiting(box) as requested:
+        (box.certs / "issued.crt").write_text(issue(requested, TOMORROW))
+    return requested
+
+
+@pytest.mark.parametrize("host", ["dpu-host-0", "worker." * 30 + "com"], ids=["short name", "long name"])
+def test_certificate_is_requested_once(box, host):
+    box.maps(host)
+    assert signing_request(CertificateOrder("dpu-0", host, obtain(box)), NOW)
+    current = box.certs / "ovnkube-client-current.pem"
+    assert (current.is_symlink(), stat.S_IMODE(current.stat().st_mode)) == (True, 0o600)
+    assert (box.run()[0], len(box.calls("ovnkube")), list(box.certs.glob("request.*"))) == (0, 2, [])
+    assert "token" not in box.written.read_text()
+
+
+@pytest.mark.parametrize("damage", ["expired a week ago", "empty", "another key"])
+def test_unusable_certificate_is_replaced(box, damage):
+    first, current = obtain(box), box.certs / "ovnkube-client-current.pem"
+    key = current.read_text().partition("END CERTIFICATE-----\n")[2]
+    pairs = {
+        "expired a week ago": issue(first, TOMORROW - 8 * DAY) + key,
+        "another key": issue(request(), TOMORROW) + key,
+    }
+    current.write_text(pairs.get(damage, ""))
+    (box.certs / "issued.crt").write_text(issue(first, TOMORROW))  # as a kill before the cleanup leaves it
+    assert obtain(box) != first
+
+
+@pytest.mark.parametrize(
+    "change", [lambda box: box.maps("dpu-host-1"), IdentityBox.mount_secret], ids=["host", "token"]
+)
+def test_change_during_the_wait_restarts_the_container(box, change):
+    with waiting(box):
+        change(box)
+    assert box.calls("ovnkube") == []
+
+
+def test_long_wait_passes_the_probe_and_ends_with_a_restart(box):
+    box.env["LONG_WAIT_SECONDS"] = "0"
+    with waiting(box) as requested:
+        eventually(lambda: box.run(*box.script("probe.sh", "ovnkube-alive"))[0] == 0, "the probe to pass")
+        (box.certs / "issued.crt").write_text(issue(requested, TOMORROW))
+    assert box.calls("ovnkube") == []
+    assert (box.run()[0], len(box.calls("ovnkube"))) == (0, 1)
