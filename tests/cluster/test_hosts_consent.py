@@ -4,6 +4,7 @@ import pytest
 import yaml
 
 from dpu_operator import cli
+from dpu_operator.commands.tenant_rbac.identity_policy import SHUT_OUT
 from dpu_operator.hosts.plan.admission import impersonation_rules
 from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
 from dpu_operator.hosts.verify import plan as verification
@@ -117,6 +118,7 @@ DENIED = {
     "every user": role(impersonate("users")),
     "the administrators' group": role(impersonate("groups", "system:masters")),
     "another verb": role([{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}]),
+    "the hosts that are shut out": role(impersonation_rules(HOSTS), metadata={"annotations": {SHUT_OUT: "none"}}),
     "an aggregated role": role([], aggregationRule={"clusterRoleSelectors": [{}]}),
     "the cards of other nodes": card_policy(nodeSelector={"kubernetes.io/os": "linux"}),
     "the card's mode": card_policy(eSwitchMode="switchdev"),
@@ -163,6 +165,39 @@ def test_consent_allows_no_owner_for_a_node(account, running_lab):
 
 def test_verification_cannot_run_a_privileged_pod(account):
     assert "PodSecurity" in denial(account, pod(PROBES, hostPID=True))
+
+
+def test_existing_namespace_must_be_restricted_too(account, running_lab):
+    admin, space = running_lab.tenant.admin, "dpu-verify-unrestricted"
+    admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": space}})
+    admin.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": space}})
+    try:
+        eventually(lambda: "restricted namespaces" in denial(account, pod(space, hostPID=True)), "the pod's rejection")
+    finally:
+        admin.delete("v1/Namespace", space)
+
+
+def test_consent_can_be_limited_to_named_hosts(account, running_lab, tmp_path, capsys):
+    admin, file = running_lab.tenant.admin, tmp_path / "config.yaml"
+    cordon = {"unschedulable": True}
+    others = (node("worker-0", spec=cordon), role(impersonation_rules(["worker-0"])))
+
+    def consent(*options):
+        assert cli.main(["hosts", "manifests", "-f", str(file), "--only=permissions", *options]) == 0
+        for item in yaml.safe_load_all(capsys.readouterr().out):
+            admin.apply(item)
+
+    file.write_text(yaml.safe_dump(config(hosts={"selector": {"matchLabels": {"rack": "7"}}})))
+    assert cli.main(["hosts", "manifests", "-f", str(file), "--named-hosts"]) == 1
+    file.write_text(yaml.safe_dump(config(hosts={"names": [HOSTS[0], "new-host"]})))
+    try:
+        consent("--named-hosts")
+        eventually(lambda: all("the consent names" in denial(account, each) for each in others), "the limit")
+        assert denial(account, node(spec=cordon)) == ""
+        assert denial(account, role(impersonation_rules([*HOSTS, "new-host"]))) == ""
+    finally:
+        consent()
+        eventually(lambda: not any(denial(account, each) for each in others), "the end of the limit")
 
 
 def test_consent_includes_no_machine_config(account):

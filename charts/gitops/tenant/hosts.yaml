@@ -173,8 +173,8 @@ spec:
     message: The DPU operator may change only the annotations of hosts.
   - expression: "object.metadata.?annotations[?'machineconfiguration.openshift.io/desiredConfig'].orValue('') == oldObject.metadata.?annotations[?'machineconfiguration.openshift.io/desiredConfig'].orValue('') || object.metadata.?annotations[?'machineconfiguration.openshift.io/desiredConfig'].orValue('').matches('^rendered-(worker|dpu-host)-[0-9a-f]+$')"
     message: The DPU operator may assign only a configuration of the pools worker and dpu-host.
-  - expression: "object.spec.?taints.orValue([]).filter(t, !(t.key == 'dpu.openshift.io/host' && t.effect == 'NoSchedule')) == oldObject.spec.?taints.orValue([]).filter(t, !(t.key == 'dpu.openshift.io/host' && t.effect == 'NoSchedule'))"
-    message: The DPU operator may change only the taint of hosts.
+  - expression: "object.spec.?taints.orValue([]).filter(t, !((t.key == 'dpu.openshift.io/host' && t.effect == 'NoSchedule') || t.key == 'dpu.openshift.io/unserved')) == oldObject.spec.?taints.orValue([]).filter(t, !((t.key == 'dpu.openshift.io/host' && t.effect == 'NoSchedule') || t.key == 'dpu.openshift.io/unserved'))"
+    message: The DPU operator may change only the taints of hosts.
   - expression: "object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences && object.metadata.?finalizers == oldObject.metadata.?finalizers && object.spec.?providerID == oldObject.spec.?providerID && object.spec.?podCIDRs == oldObject.spec.?podCIDRs"
     message: "The DPU operator may not change a node's owners, provider or networks."
 ---
@@ -270,7 +270,7 @@ spec:
   - name: is-the-operator
     expression: "request.userInfo.username == 'system:serviceaccount:dpu-network-operator:dpu-operator'"
   validations:
-  - expression: "!has(object.aggregationRule) && object.metadata.?labels == oldObject.metadata.?labels && object.rules.all(r, r.verbs == ['impersonate'] && r.apiGroups == [''] && has(r.resourceNames) && size(r.resourceNames) > 0 && ((r.resources == ['users'] && r.resourceNames.all(n, n.startsWith('system:node:'))) || (r.resources == ['groups'] && r.resourceNames == [\"system:nodes\", \"system:authenticated\"])))"
+  - expression: "!has(object.aggregationRule) && object.metadata.?labels == oldObject.metadata.?labels && object.metadata.?annotations == oldObject.metadata.?annotations && object.rules.all(r, r.verbs == ['impersonate'] && r.apiGroups == [''] && has(r.resourceNames) && size(r.resourceNames) > 0 && ((r.resources == ['users'] && r.resourceNames.all(n, n.startsWith('system:node:'))) || (r.resources == ['groups'] && r.resourceNames == [\"system:nodes\", \"system:authenticated\"])))"
     message: The DPU operator may only let the DPUs act as kubelets.
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -469,6 +469,8 @@ spec:
   validations:
   - expression: "request.namespace.startsWith('dpu-verify-')"
     message: "The DPU operator may create objects only in the namespaces dpu-verify-*."
+  - expression: "namespaceObject.metadata.?labels[?'pod-security.kubernetes.io/enforce'].orValue('') == 'restricted'"
+    message: The DPU operator may create objects only in restricted namespaces.
   - expression: "request.kind.kind != 'Service' || (dyn(object).spec.type in ['ClusterIP', 'NodePort'] && !has(dyn(object).spec.externalIPs))"
     message: The DPU operator may not claim external addresses.
 ---

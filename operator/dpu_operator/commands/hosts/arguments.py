@@ -199,6 +199,10 @@ def _add_manifests(command: ArgumentParser) -> None:
         "--keep-firmware-plugin", action="store_true",
         help="do not disable the SR-IOV operator's plugin mellanox, which other Mellanox cards may need",
     )  # fmt: skip
+    command.add_argument(
+        "--named-hosts", action="store_true",
+        help="limit the permissions to the hosts that spec.hosts names now; default: all workers",
+    )  # fmt: skip
     bind(command, ManifestsOptions, _print_manifests)
 
 

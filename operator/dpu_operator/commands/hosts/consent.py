@@ -5,7 +5,7 @@ only to the operator's account.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from dpu_operator.hosts import permissions
 from dpu_operator.hosts.plan import account_policies as limits
@@ -28,6 +28,7 @@ from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 _RBAC = "rbac.authorization.k8s.io"
 BINDING_LABEL = "dpu.openshift.io/consent"
 _SYNC_WAVE = "argocd.argoproj.io/sync-wave"
+_ONLY_NAMED = "only the hosts that the consent names. Print and apply `hosts manifests --named-hosts` again"
 _NON_ROOT = {
     "apiGroups": ["security.openshift.io"],
     "resources": ["securitycontextconstraints"],
@@ -37,11 +38,14 @@ _NON_ROOT = {
 """The verification's pods name their user, which OpenShift's default constraints forbid."""
 
 
-def objects(settings: HostsSettings, host_label: str) -> Iterator[Obj]:
-    """Yield the policies before the roles, so that the account never has the permissions without their limits."""
-    yield from _nodes(host_label)
+def objects(settings: HostsSettings, host_label: str, hosts: Collection[str] = ()) -> Iterator[Obj]:
+    """Yield the policies before the roles, so that the account never has the permissions without their limits.
+
+    With `hosts`, the account may change and admit no other node.
+    """
+    yield from _nodes(host_label, hosts)
     yield from _cards()
-    yield from _admission()
+    yield from _admission(hosts)
     if settings.verify:
         yield from _verification(settings.verification_labels)
     yield from _roles(verify=bool(settings.verify))
@@ -72,7 +76,7 @@ def _last(metadata: Obj) -> Obj:
     return metadata | {"labels": metadata["labels"] | {BINDING_LABEL: ""}, "annotations": {_SYNC_WAVE: "1"}}
 
 
-def _nodes(host_label: str) -> Iterator[Obj]:
+def _nodes(host_label: str, hosts: Collection[str]) -> Iterator[Obj]:
     labels = [HOST_LABEL, POOL_LABEL, host_label, BGP_LABEL, REMEDIATION]
     removable = [DESIRED_IMAGE, MGMT_PORT, CHASSIS_ID, GATEWAY_ANNOTATION]
     own = f"k.startsWith('dpu.openshift.io/') || k in {cel([DESIRED_CONFIG, DPU_HOST_ADDR, NO_SCALE_DOWN])}"
@@ -88,6 +92,8 @@ def _nodes(host_label: str) -> Iterator[Obj]:
         "may change only the taints of hosts": limits.changes_only_taints(f"{limits.HOST_TAINT} || {limits.UNSERVED}"),
         "may not change a node's owners, provider or networks": limits.unchanged(*limits.NODE_IDENTITY),
     }
+    if hosts:
+        rules[f"may change {_ONLY_NAMED}"] = f"object.metadata.name in {cel(sorted(hosts))}"
     yield from bound(_policy("nodes", [kinds.NODE], ["UPDATE"], rules))
 
 
@@ -106,16 +112,22 @@ def _cards() -> Iterator[Obj]:
     yield from bound(_policy("cards", [kinds.SRIOV_POLICY], ["CREATE", "UPDATE"], rules))
 
 
-def _admission() -> Iterator[Obj]:
+def _admission(hosts: Collection[str]) -> Iterator[Obj]:
     users = f"r.resources == ['users'] && r.resourceNames.all(n, n.startsWith('{node_user('')}'))"
     groups = f"r.resources == ['groups'] && r.resourceNames == {cel(GROUPS)}"
     rules = {
         "may only let the DPUs act as kubelets": (
             "!has(object.aggregationRule) && object.metadata.?labels == oldObject.metadata.?labels && "
+            "object.metadata.?annotations == oldObject.metadata.?annotations && "
             "object.rules.all(r, r.verbs == ['impersonate'] && r.apiGroups == [''] && has(r.resourceNames) && "
             f"size(r.resourceNames) > 0 && (({users}) || ({groups})))"
         )
     }
+    if hosts:
+        # Those that the administrator has admitted may stay.
+        named = cel([*GROUPS, *map(node_user, sorted(hosts))])
+        before = "oldObject.rules != null && oldObject.rules.exists(o, n in o.?resourceNames.orValue([]))"
+        rules[f"may admit {_ONLY_NAMED}"] = f"object.rules.all(r, r.resourceNames.all(n, n in {named} || ({before})))"
     yield from bound(_policy("admission", [kinds.CLUSTER_ROLE], ["UPDATE"], rules))
     # A policy can't look up a Node, but it can be evaluated once for each Node that its binding selects.
     user = f"'{node_user('')}' + params.metadata.name"
@@ -146,6 +158,9 @@ def _verification(labels: Mapping[str, str]) -> Iterator[Obj]:
     yield from bound(_policy("namespaces", [kinds.NAMESPACE], ["CREATE", "DELETE"], rules))
     rules = {
         f"may create objects only in the namespaces {prefix}*": f"request.namespace.startsWith('{prefix}')",
+        "may create objects only in restricted namespaces": (
+            "namespaceObject.metadata.?labels[?'pod-security.kubernetes.io/enforce'].orValue('') == 'restricted'"
+        ),
         "may not claim external addresses": (
             "request.kind.kind != 'Service' || "
             "(dyn(object).spec.type in ['ClusterIP', 'NodePort'] && !has(dyn(object).spec.externalIPs))"

@@ -33,7 +33,7 @@ def main(options: ManifestsOptions) -> int:
         objects += _settings(options, settings)
         comments += _fields_to_add(options)
     if options.only != "settings":
-        objects += consent.objects(settings, options.host_label[0])
+        objects += consent.objects(settings, options.host_label[0], _named(settings) if options.named_hosts else ())
         comments += [
             "Apply the bindings last, so that the account never has its permissions without their limits:",
             f"  {_APPLY} -l '!{consent.BINDING_LABEL}' && {_APPLY}",
@@ -43,6 +43,14 @@ def main(options: ManifestsOptions) -> int:
     kept = (each if consent.BINDING_LABEL in labels_of(each) else protected(each) for each in objects)
     console.show_document("".join(map(as_yaml, kept)))
     return 0
+
+
+def _named(settings: HostsSettings) -> frozenset[str]:
+    if settings.selector or not (names := settings.names | settings.take_back):
+        raise UserError(
+            "--named-hosts needs the name of every host.", "List them in spec.hosts.names, and use no selector."
+        )
+    return names
 
 
 def _fields_to_add(options: ManifestsOptions) -> Iterator[str]:

@@ -88,6 +88,7 @@ class ManifestsOptions(Options):
     only: str | None
     host_label: tuple[str, str]
     keep_firmware_plugin: bool
+    named_hosts: bool
 
 
 @dataclass(frozen=True, kw_only=True)

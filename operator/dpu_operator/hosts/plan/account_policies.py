@@ -1,10 +1,11 @@
-"""Builds the ValidatingAdmissionPolicies that limit the operator's account in a tenant.
+"""Builds the ValidatingAdmissionPolicies that limit our accounts in a tenant.
 
 RBAC can't restrict a patch to some fields, or a creation to some namespaces.
 """
 
 import json
 from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
 
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
 from dpu_operator.model.kinds import VALIDATING_POLICY, VALIDATING_POLICY_BINDING, Kind, Obj
@@ -26,8 +27,21 @@ UNSERVED = f"t.key == '{UNSERVED_TAINT}'"
 NODE_IDENTITY = ("metadata.?ownerReferences", "metadata.?finalizers", "spec.?providerID", "spec.?podCIDRs")
 
 
-def policy(name: str, covered: Sequence[Kind], operations: Sequence[str], rules: Mapping[str, str]) -> Obj:
-    """Return a policy for the operator's account. `rules` maps each message to its expression."""
+class User(NamedTuple):
+    """The users that a policy applies to: the subject of its messages, and its match condition."""
+
+    title: str
+    condition: str
+    expression: str
+
+
+_OPERATOR = User("The DPU operator", "is-the-operator", f"request.userInfo.username == '{USER}'")
+
+
+def policy(
+    name: str, covered: Sequence[Kind], operations: Sequence[str], rules: Mapping[str, str], user: User = _OPERATOR
+) -> Obj:
+    """Return a policy. `rules` maps each message to its expression."""
     resources = [
         {"apiGroups": [kind.group], "apiVersions": ["*"], "operations": list(operations), "resources": [kind.plural]}
         | {"scope": "*"}
@@ -36,8 +50,8 @@ def policy(name: str, covered: Sequence[Kind], operations: Sequence[str], rules:
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {**MATCH_DEFAULTS, "resourceRules": resources},
-        "matchConditions": [{"name": "is-the-operator", "expression": f"request.userInfo.username == '{USER}'"}],
-        "validations": [{"expression": rule, "message": f"The DPU operator {text}."} for text, rule in rules.items()],
+        "matchConditions": [{"name": user.condition, "expression": user.expression}],
+        "validations": [{"expression": rule, "message": f"{user.title} {text}."} for text, rule in rules.items()],
     }
     return _object(VALIDATING_POLICY, name, spec)
 
