@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import functools
+import itertools
 import json
 
 import pytest
@@ -18,6 +19,7 @@ from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG, PODS_SECRET, SECRET, config
 from tools.lab.tenant.credentials import HOSTS, VERSION
+from tools.lab.tenant.credentials import NAMESPACE as ACCOUNTS
 from tools.lab.tenant.tenant import NAMESPACE as OVN
 from tools.programs.ports import free_port
 
@@ -55,9 +57,9 @@ def add_tenant(bare, tmp_path, capsys):
 
 
 @pytest.fixture
-def added(bare, add_tenant):
-    """The stage, with the tenant added and ovnkube-node on every DPU."""
-    bare.wait(lambda: add_tenant()[0] == 0, "the operator to be active")
+def added(bare, add_tenant, request):
+    """The stage, with the tenant added and ovnkube-node on every DPU. A parameter has the command's options."""
+    bare.wait(lambda: add_tenant(*getattr(request, "param", ()))[0] == 0, "the operator to be active")
     bare.wait_condition("NodesMapped", "True", namespace=SPACE)
     pods = functools.partial(bare.lab.infra.admin.list, "v1/Pod", SPACE)
     bare.wait(lambda: {pod["spec"].get("nodeName") for pod in pods()} == set(DPUS), "the DPUs' pods")
@@ -209,6 +211,21 @@ def test_other_cluster_is_used_only_after_it_is_accepted(added, add_tenant):
     added.wait(lambda: added.resource(SPACE)["status"]["tenantID"] == new and is_copied(), "the new tenant")
 
 
+def rejoin(stage, node):
+    """Let a new card with the name and address of the third DPU join."""
+    admin, addresses = stage.lab.infra.admin, {each["type"]: each["address"] for each in node["status"]["addresses"]}
+    simulated_nodes.add_nodes(admin, [simulated_nodes.dpu_node(DPUS[2], addresses["InternalIP"])])
+    simulated_nodes.wait_nodes_ready(admin, DPUS)
+    map_dpu(stage, DPUS[2], HOSTS[2])
+
+
+def mounted_token(stage):
+    pod = stage.lab.infra.admin.get("apps/v1/DaemonSet", "ovnkube-node", SPACE)["spec"]["template"]["spec"]
+    (name,) = (each["secret"]["secretName"] for each in pod["volumes"] if "secret" in each)
+    return base64.b64decode(stage.lab.infra.admin.get("v1/Secret", name, SPACE)["data"]["token"]).decode()
+
+
+@pytest.mark.parametrize("added", [("--dpu-credential=token", "--token-renewal=off")], indirect=True, ids=["token"])
 def test_stolen_dpu_is_shut_out(added, add_tenant):
     infra, tenant = added.lab.infra, added.lab.tenant
     thief = Access(infra.url, infra.authority.cert, infra.authority.node(DPUS[2]))
@@ -225,6 +242,9 @@ def test_stolen_dpu_is_shut_out(added, add_tenant):
     map_dpu(added, DPUS[2], HOSTS[2])
     added.wait_condition("NodesMapped", "True", namespace=SPACE)
     old += tokens(added)
+    with contextlib.closing(Client(thief)) as client:
+        watch = client.watch("v1/Secret", SPACE, fields="metadata.name=ovnkube-node-bootstrap")
+        assert next(watch)["type"] == "ADDED"
     try:
         for _ in range(2):  # as after an interruption
             assert add_tenant("--shut-out", DPUS[2])[0] == 0
@@ -232,8 +252,13 @@ def test_stolen_dpu_is_shut_out(added, add_tenant):
         added.wait(lambda: statuses(old) == {401}, "the end of the API server's token cache")
         assert statuses(tokens(added)) == {200}
         added.wait_condition("TenantCredentialsValid", "True", namespace=SPACE)
+        assert "serviceaccounts/token" not in str(tenant.admin.list("rbac.authorization.k8s.io/v1/Role", ACCOUNTS))
+
+        added.wait(lambda: mounted_token(added) == tokens(added)[1], "the other DPUs to get the new token")
+        infra.admin.delete("v1/Secret", "ovnkube-node-bootstrap", SPACE)
+        events = itertools.takewhile(lambda event: event["type"] != "DELETED", watch)
+        received = {event["object"]["data"]["token"] for event in events if event["type"] == "MODIFIED"}
+        assert {base64.b64decode(each).decode() for each in received} <= set(old)
     finally:
-        addresses = {each["type"]: each["address"] for each in node["status"]["addresses"]}
-        simulated_nodes.add_nodes(infra.admin, [simulated_nodes.dpu_node(DPUS[2], addresses["InternalIP"])])
-        simulated_nodes.wait_nodes_ready(infra.admin, DPUS)
-        map_dpu(added, DPUS[2], HOSTS[2])
+        watch.close()
+        rejoin(added, node)

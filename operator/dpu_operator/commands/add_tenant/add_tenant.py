@@ -5,7 +5,7 @@ import dataclasses
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from dpu_operator.commands.add_tenant import endpoint, kubeconfigs, observe, plan, resource, revocation
+from dpu_operator.commands.add_tenant import choices, endpoint, kubeconfigs, observe, plan, resource, revocation
 from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
 from dpu_operator.commands.add_tenant.options import SetupOptions
@@ -22,9 +22,9 @@ from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.certificates import ca_bundle
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.checks import CheckLine, CheckResult
-from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import text_at
-from dpu_operator.model.kinds import NODE, SERVICE_ACCOUNT, Obj
+from dpu_operator.model.kinds import NODE, SECRET, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, Ref, ref_of
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.plan import cluster_identity
@@ -32,8 +32,6 @@ from dpu_operator.plan.field_owners import MANAGER
 from dpu_operator.plan.tenant import token_renewal
 from dpu_shared import console
 from dpu_shared.errors import UserError
-
-DAYS, DAYS_WITHOUT_RENEWAL = 90, 365
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -46,6 +44,7 @@ class _Credential:
     endpoint: Obj
     stored: Obj | None
     """The endpoint that the Secret has now, if it has a usable kubeconfig."""
+    token: choices.TokenChoice
 
     @property
     def changed_parts(self) -> list[str]:
@@ -72,7 +71,11 @@ class _Work:
     """What it means that a rebuilt tenant replaces the recorded one, if it does."""
     revoke: bool = False
     shut_out: tuple[str, ...] = ()
-    token_renewal: bool = True
+    dpus: choices.DpuChoice = dataclasses.field(default_factory=choices.DpuChoice)
+
+    @property
+    def token_renewal(self) -> bool:
+        return all(each.token.renewed for each in self.credentials)
 
 
 def main(options: SetupOptions) -> int:
@@ -93,12 +96,14 @@ def main(options: SetupOptions) -> int:
         show(*_summary(work, work.setup, infra, tenant))
         if not options.dry_run:
             require_confirmation("Apply?", yes=is_unattended(yes=options.yes))
-            days = options.days or (DAYS if work.token_renewal else DAYS_WITHOUT_RENEWAL)
-            expires = asyncio.run(_write(work, work.setup, infra, tenant, seconds=days * 86400))
+            expires = asyncio.run(_write(work, work.setup, infra, tenant))
             renewal = "the operator renews them" if work.token_renewal else "run this command again"
             show(f"Applied. The tokens expire at {expires}: {renewal} before then.")
             if work.revoke:
-                show("Earlier tokens stop working within 10 seconds. For what remains valid, see docs/add-tenant.md.")
+                show(
+                    "Earlier tokens of the two accounts stop working within 10 seconds.",
+                    "For what remains valid, see docs/add-tenant.md.",
+                )
         elif not as_json:
             _print_objects(work)
     if as_json:
@@ -108,33 +113,45 @@ def main(options: SetupOptions) -> int:
 
 async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, options: SetupOptions) -> _Work:
     accounts, namespace = plan.accounts(stated), config["metadata"]["namespace"]
-    renewed = options.renewal == "on"
     server = server_url(options.server) if options.server else None
     given_ca = _read_ca(Path(options.certificate_authority)) if options.certificate_authority else ""
     async with Cluster(infra, manager=MANAGER) as infra_client, Cluster(tenant) as tenant_client:
         clusters = await observe.read_clusters(infra_client, tenant_client, config, rebuilt=options.rebuilt)
         if plan.blockers(clusters):
             return _Work(plan.checks(clusters))
+        tokens = {name: choices.choose_token(options, clusters.infra, name) for name in accounts}
+        dpus = choices.choose_for_dpus(options, clusters.infra, node_identity=clusters.uses_identity)
+        renewed = any(each.renewed for each in tokens.values())
         setup = plan.setup(stated, clusters, _consent(options, clusters), token_renewal=renewed)
         with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
             in_tenant = await _changes(tenant_client, setup.in_tenant)
         with user_errors(infra, INFRA_PERMISSIONS):
-            stored = await observe.stored_endpoints(infra_client, namespace, accounts)
             in_infra = await _changes(infra_client, setup.in_infra)
             changed, unchanged = await resource.needed(infra_client, setup.resource, exists=bool(clusters.resource))
     cluster_ca = text_at(clusters.tenant.object(TenantKey.ROOT_CA), "data", "ca.crt")
     sources = endpoint.EndpointSources(tenant, server, given_ca, cluster_ca, node_identity=setup.node_identity)
     credentials, warnings = [], [*setup.warnings, *unchanged, *revocation.warnings(options.shut_out, clusters.infra)]
+    if revoke := _revokes(options) or dpus.withdraws_token:
+        warnings += revocation.unrevoked(clusters.infra, (config, clusters.resource))
+    warnings += choices.warnings(dpus, clusters.infra, node_identity=setup.node_identity)
     for name, account in accounts.items():
-        entry = await endpoint.choose(sources, stored.get(name))
-        secret = kubeconfigs.secret(namespace, name, renewed=renewed)
-        credentials.append(_Credential(secret, account, entry, stored.get(name)))
-        warnings += endpoint.warnings(entry, stored.get(name), tenant)
+        stored = _stored_endpoint(clusters.infra, name)
+        entry = await endpoint.choose(sources, stored)
+        annotations = tokens[name].annotations | (dpus.annotations if account == DPUS_ACCOUNT else {})
+        secret = kubeconfigs.secret(namespace, name, annotations)
+        credentials.append(_Credential(secret, account, entry, stored, tokens[name]))
+        warnings += endpoint.warnings(entry, stored, tenant)
     return _Work(
         plan.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), changed,
         warnings=tuple(dict.fromkeys(warnings)), replacement=_replacement(clusters),
-        revoke=_revokes(options), shut_out=tuple(options.shut_out), token_renewal=renewed,
+        revoke=revoke, shut_out=tuple(options.shut_out), dpus=dpus,
     )  # fmt: skip
+
+
+def _stored_endpoint(infra: InfraCluster, name: str) -> Obj | None:
+    if not choices.stored_credential(infra, name).usable:
+        return None
+    return kubeconfigs.stored_endpoint(infra.live[Ref(SECRET, infra.namespace, name)])
 
 
 def _read_ca(path: Path) -> str:
@@ -156,7 +173,8 @@ def _consent(options: SetupOptions, clusters: plan.Clusters) -> Consent:
     is_setup = clusters.resource is None or not any(admitted_hosts(clusters.dpu_role))
     is_prompted = not is_unattended(yes=options.yes)
     remove = {*options.remove_host, *revocation.hosts_of(options.shut_out, clusters.infra)}
-    return Consent(options.admit, remove, confirms_new=(is_setup or is_prompted) and not _revokes(options))
+    confirms_new = (is_setup or is_prompted) and not _revokes(options)
+    return Consent(options.admit, remove, confirms_new, shut_out=remove if options.shut_out else ())
 
 
 def _revokes(options: SetupOptions) -> bool:
@@ -184,14 +202,19 @@ def _summary(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> I
         yield f"  no longer lets the DPUs act for {listed(removed, len(removed))}"
     if work.revoke:
         yield "  recreates both accounts, which revokes all of their tokens, also those of other OVNKubeConfigs"
-    yield "  creates two tokens" + (", and lets the operator renew them" if work.token_renewal else "")
+    is_renewed = any(each.token.renewed for each in work.credentials)
+    yield "  creates two tokens" + (", and lets the operator renew them" if is_renewed else "")
     yield f"In the infra cluster {infra.host} this"
-    yield from (
-        f"  deletes Node {dpu} and its ovnkube-node, so that its host loses its network" for dpu in work.shut_out
-    )
+    yield from (f"  deletes Node {dpu} and its ovnkube-node, so that it serves no host" for dpu in work.shut_out)
     yield from (f"  {each}" for each in (*work.in_infra, *work.credentials, *work.resource, work.replacement) if each)
     if any(not change.fields for change in work.resource):
         yield "  configures the DPUs of the pool, which reboots them one after the other if they get a MachineConfig"
+    if work.dpus.certificates:
+        yield "  gives each DPU a certificate for its own host, and no token"
+    else:
+        yield f"  gives all DPUs the token of {DPUS_ACCOUNT}"
+    if work.dpus.replaces_pods:
+        yield "  replaces their ovnkube-node pods in a rollout, because the token moves to a Secret with a new name"
     of_dpus = next(each for each in work.credentials if each.account == DPUS_ACCOUNT)
     if of_dpus.changed_parts:
         yield f"  restarts ovnkube on all DPUs at once, because their {listed(of_dpus.changed_parts, 4)} will change"
@@ -199,7 +222,7 @@ def _summary(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> I
         yield "No DPU has a known host yet. Run this command again when `dpu-operator status` shows their hosts."
 
 
-async def _write(work: _Work, setup: plan.Setup, infra: Access, tenant: Access, *, seconds: int) -> str:
+async def _write(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> str:
     """Write everything, and return when the first token expires.
 
     The tokens are tested before they are stored, so that a working Secret is never replaced by a broken one. A DPU is
@@ -213,7 +236,9 @@ async def _write(work: _Work, setup: plan.Setup, infra: Access, tenant: Access, 
                 await revocation.delete_accounts(client)
                 await _apply(client, (obj for obj in setup.in_tenant if ref_of(obj) in token_renewal.ACCOUNTS))
             tokens = [
-                await client.create_token(Ref(SERVICE_ACCOUNT, ACCOUNTS_NAMESPACE, each.account), seconds=seconds)
+                await client.create_token(
+                    Ref(SERVICE_ACCOUNT, ACCOUNTS_NAMESPACE, each.account), seconds=each.token.days * 86400
+                )
                 for each in work.credentials
             ]
     secrets = []
@@ -277,5 +302,6 @@ def _as_json(work: _Work, expires: str) -> Obj:
             "infra": [str(each) for each in (*work.in_infra, *work.credentials, *work.resource)],
         },
         "objects": _objects(work),
+        "dpuCredential": work.dpus.credential if work.setup else None,
         "tokensExpire": expires or None,
     }

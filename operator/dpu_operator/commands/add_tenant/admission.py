@@ -28,6 +28,8 @@ class Consent:
     remove: Collection[str] = ()
     confirms_new: bool = False
     """Whether the administrator confirms the list of new hosts as a whole."""
+    shut_out: Collection[str] = ()
+    """The hosts whose certificates a stolen DPU has."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,9 +21,9 @@ It checks both clusters, shows what it will change and, on a terminal, prompts f
 - in the tenant, the two accounts of `dpu-operator tenant-rbac`, for the tenant's release and the DPUs' hosts
 - in infra, the namespace, the operator's binding there, a Secret with a new token for each account, and the resource
 
-The tokens go straight into the Secrets: they are never printed or written to disk. The operator renews them after a
-third of their lifetime. Run the command again after adding hosts, or after an interruption. It then replaces the
-tokens too, and admits a new host only at the prompt, or with --admit.
+The tokens go straight into the Secrets: they are never printed or written to disk. The operator renews them twice a
+day. Run the command again after adding hosts, or after an interruption. It then replaces the tokens too, keeps your
+earlier choices, and admits a new host only at the prompt, or with --admit.
 
 exit codes: 0 done; 1 an error; 3 a prerequisite is missing, and nothing was changed
 
@@ -56,7 +56,7 @@ def add(commands: Commands) -> None:
     for option, name, text in (
         ("--admit", "HOST", "confirm that the DPUs may act for this new host"),
         ("--remove-host", "HOST", "no longer let the DPUs act for this host"),
-        ("--shut-out", "DPU", "delete this DPU's Node and pods, and revoke all earlier tokens"),
+        ("--shut-out", "DPU", "delete this DPU's Node and pods, stop its renewals, and revoke all earlier tokens"),
     ):
         action = command.add_argument(
             option, metavar=name, type=non_empty, action="append", default=[], help=f"{text}; can be repeated"
@@ -66,9 +66,16 @@ def add(commands: Commands) -> None:
     command.add_argument(
         "--rebuilt", action="store_true", help="accept a tenant with another cluster ID; the old one loses its DPUs"
     )
-    add_token_renewal(command)
     command.add_argument(
-        "--days", type=number(1, 3650), help="how long each token is valid; default: 90, or 365 without renewal"
+        "--dpu-credential", choices=("certificate", "token"),
+        help="whether each DPU gets a certificate for its own host, or all share a token; default: as before, or "
+        "certificate for a new tenant with node identity",
+    )  # fmt: skip
+    add_token_renewal(command, default=None)
+    command.add_argument(
+        "--days",
+        type=number(1, 3650),
+        help="how long each token is valid; default: as before, or 90, or 365 without renewal",
     )
     command.add_argument("--dry-run", action="store_true", help="change nothing, and print the objects without tokens")
     add_yes(command)

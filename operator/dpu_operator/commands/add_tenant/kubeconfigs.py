@@ -6,9 +6,7 @@ import yaml
 
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.objects import RENEWAL_ANNOTATION
 from dpu_operator.observe.credentials import KEY
-from dpu_operator.plan.tenant import token_renewal
 from dpu_shared.kubeconfig import current_context, read_document
 
 
@@ -32,9 +30,8 @@ def render(cluster: Obj, account: str, token: str) -> str:
     return yaml.safe_dump(document, sort_keys=False)
 
 
-def secret(namespace: str, name: str, *, renewed: bool) -> Obj:
+def secret(namespace: str, name: str, annotations: Obj) -> Obj:
     """Return the Secret for a kubeconfig. It has no data yet, and can be shown."""
-    annotations = {RENEWAL_ANNOTATION: token_renewal.ENABLED if renewed else token_renewal.DISABLED}
     metadata = {"name": name, "namespace": namespace, "annotations": annotations}
     return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata}
 

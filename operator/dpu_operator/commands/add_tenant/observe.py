@@ -1,18 +1,16 @@
 """Reads what `add-tenant` needs from both clusters."""
 
 import dataclasses
-from collections.abc import Iterable
 
-from dpu_operator.commands.add_tenant import kubeconfigs
 from dpu_operator.commands.add_tenant.plan import Clusters
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
-from dpu_operator.model.clusters import InfraCluster, Seen, Visibility
-from dpu_operator.model.fields import full_name
+from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import full_name, name_of
 from dpu_operator.model.kinds import CLUSTER_ROLE, OVN_KUBE_CONFIG, SECRET, Obj
 from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
-from dpu_operator.observe import credentials, snapshot
+from dpu_operator.observe import snapshot
 from dpu_operator.observe.once import find
 from dpu_operator.plan import cluster_identity
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
@@ -34,6 +32,7 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
         found = await snapshot.infra_cluster(infra, config)
         installed = await snapshot.installed(infra, config)
         live = await existing(infra, [resource])
+        secrets, _ = await infra.list(SECRET, namespace)
     with user_errors(tenant.access, TENANT_PERMISSIONS, which="tenant"):
         seen = await snapshot.tenant_cluster(tenant, namespace=config["spec"]["tenantNamespace"], card_macs=True)
         roles = await existing(tenant, [Ref(CLUSTER_ROLE, None, DPUS_ACCOUNT)])
@@ -42,24 +41,15 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
     snapshot.require_tenant(seen, dataclasses.replace(found, config=accepted))
     with user_errors(infra.access, INFRA_PERMISSIONS):
         served = await _served_by_others(infra, found, tenant_id)
+    stored = {Ref(SECRET, namespace, name_of(secret)): secret for secret in secrets}
     return Clusters(
-        infra=dataclasses.replace(found, images=installed.images),
+        infra=dataclasses.replace(found, images=installed.images, live={**found.live, **stored}),
         installed=installed,
         tenant=seen,
         resource=live.get(resource),
         dpu_role=next(iter(roles.values()), None),
         served_by_others=served,
     )
-
-
-async def stored_endpoints(infra: Cluster, namespace: str, names: Iterable[str]) -> dict[str, Obj]:
-    """Return the `cluster` entries of the usable kubeconfigs that these Secrets already have, by the Secret's name."""
-    secrets = await existing(infra, [Ref(SECRET, namespace, name) for name in names])
-    return {
-        ref.name: kubeconfigs.stored_endpoint(secret)
-        for ref, secret in secrets.items()
-        if credentials.read(Seen(Visibility.PRESENT, secret), name=ref.name, namespace=namespace).access
-    }
 
 
 async def _served_by_others(cluster: Cluster, infra: InfraCluster, tenant_id: str) -> dict[str, str]:

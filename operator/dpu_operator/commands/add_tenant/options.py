@@ -18,7 +18,8 @@ class SetupOptions(InfraOptions, TenantOptions):
     shut_out: Sequence[str]
     revoke: bool
     rebuilt: bool
-    renewal: str
+    renewal: str | None
+    dpu_credential: str | None
     days: int | None
     dry_run: bool
     yes: bool

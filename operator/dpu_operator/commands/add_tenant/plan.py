@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
+from dpu_operator.commands.add_tenant import revocation
 from dpu_operator.commands.add_tenant.admission import Admission, Consent, decide
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
@@ -40,6 +41,10 @@ class Clusters:
     """The ClusterRole of the DPUs' account in the tenant, if it exists already."""
     served_by_others: Mapping[str, str] = field(default_factory=dict)
     """Host → the other resource whose DPU serves it."""
+
+    @property
+    def uses_identity(self) -> bool:
+        return node_identity.find(self.tenant, detect(self.tenant)).webhook is not node_identity.Webhook.OFF
 
     @property
     def replaced_id(self) -> str:
@@ -96,7 +101,7 @@ def blockers(clusters: Clusters) -> list[CheckLine]:
 def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: bool = True) -> Setup:
     """Return the objects to apply in both clusters. `stated` is the OVNKubeConfig from the file, without defaults."""
     infra, tenant, detection = clusters.infra, clusters.tenant, detect(clusters.tenant)
-    uses_identity = node_identity.find(tenant, detection).webhook is not node_identity.Webhook.OFF
+    uses_identity = clusters.uses_identity
     mapped, unmapped = find_hosts(infra, tenant)
     admission = decide(infra, tenant, clusters.dpu_role, consent) if uses_identity else Admission()
     purpose = build_purpose(
@@ -110,6 +115,8 @@ def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: b
     )
     if clusters.resource and MaintenanceSettings.from_spec(clusters.resource["spec"]).taint_hosts:
         purpose = replace(purpose, taints=True)
+    denied, denials = revocation.deny_renewals(clusters.dpu_role, consent.shut_out, purpose, infra.now)
+    purpose = replace(purpose, shut_out=denied)
     metadata = {key: value for key, value in stated["metadata"].items() if key in _STATED_METADATA}
     resource = _object(OVN_KUBE_CONFIG.api_version, OVN_KUBE_CONFIG.kind, metadata, spec=stated["spec"])
     if clusters.replaced_id:
@@ -121,7 +128,7 @@ def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: b
     )
     return Setup(
         admission=admission,
-        warnings=(*admission.warnings, *shared),
+        warnings=(*admission.warnings, *shared, *denials),
         node_identity=uses_identity,
         in_tenant=tuple(tenant_rbac.objects(purpose)),
         in_infra=tuple(_infra_objects(infra.namespace, clusters.installed)),

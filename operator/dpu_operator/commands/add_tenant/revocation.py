@@ -1,19 +1,24 @@
-"""Revokes the tenant's tokens, and keeps a DPU from getting the new ones.
+"""Revokes the tenant's tokens, and keeps a DPU from getting new tokens or certificates.
 
 A token can't be revoked on its own, but it names its account's UID: recreating the account invalidates all of them.
 """
 
 import asyncio
-from collections.abc import Collection, Iterator
+import datetime as dt
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 
+from dpu_operator.commands.add_tenant.choices import stored_credential
+from dpu_operator.commands.tenant_rbac import identity_policy
+from dpu_operator.commands.tenant_rbac.plan import Purpose
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
-from dpu_operator.model.kinds import NODE, POD
+from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.variables import assignments, node_env_ref
+from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
+from dpu_operator.plan.ovnkube.node_certificates import LIFETIME
 from dpu_operator.plan.tenant.token_renewal import ACCOUNTS
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -21,12 +26,14 @@ from dpu_shared.errors import UserError
 TOKEN_CACHE = 12.0
 """Seconds until no API server accepts a deleted account's token. Each caches a success for ten seconds (kubernetes
 pkg/kubeapiserver/options/authentication.go, TokenSuccessCacheTTL)."""
+_DENIED_FOR = LIFETIME + dt.timedelta(hours=1)
+"""The extra hour allows for the time at the prompt, and for the difference between the clusters' clocks."""
 _PROTECTED_LABELS = ("node-role.kubernetes.io/", "node-restriction.kubernetes.io/")
 """A kubelet can't set these on its Node (kubernetes plugin/pkg/admission/noderestriction, getForbiddenLabels)."""
 
 
 def hosts_of(dpus: Collection[str], infra: InfraCluster) -> set[str]:
-    """Return the hosts that these DPUs serve. Their annotations don't count: a stolen DPU could name any host.
+    """Return the hosts that these DPUs serve or are bound to. A stolen DPU's annotations could name any host.
 
     Raises:
         UserError: one of them is a node of infra outside of the resource's pool.
@@ -37,13 +44,50 @@ def hosts_of(dpus: Collection[str], infra: InfraCluster) -> set[str]:
         if name in dpus and name not in members:
             raise UserError(f"{name} is not a DPU of {infra.owner}.", "Use a name from `dpu-operator status`.")
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
-    return {current[dpu].tenant_node for dpu in dpus if dpu in current}
+    hosts = {dpu: each.tenant_node for dpu, each in current.items()} | bindings(infra)
+    return {hosts[dpu] for dpu in dpus if dpu in hosts}
+
+
+def deny_renewals(
+    role: Obj | None, hosts: Collection[str], purpose: Purpose, now: dt.datetime
+) -> tuple[str | None, list[str]]:
+    """Return the hosts that may not renew their certificates, as `Purpose.shut_out`, and warnings about them.
+
+    A host and its next DPU have the same user name as the stolen one, so the denial must end. A policy has no clock.
+    """
+    before = identity_policy.read_shut_out(role)
+    if purpose.node_role is not None or not (before or hosts):
+        return None, []
+    if not purpose.has_policies:
+        return None, ["This release has no admission policies, so the DPU can renew its certificates indefinitely."]
+    denied = {host: until for host, until in before.items() if now < until} | dict.fromkeys(hosts, now + _DENIED_FOR)
+    return identity_policy.format_shut_out(denied), [
+        f"ovnkube can't renew the certificates of {host}, and restarts when they expire. To end that, run add-tenant "
+        f"without --shut-out after {until.astimezone(dt.UTC):%F %H:%M} UTC, when the stolen one has expired."
+        for host, until in sorted(denied.items())
+    ]
+
+
+def unrevoked(infra: InfraCluster, configs: Iterable[Obj | None]) -> Iterator[str]:
+    """Yield a warning for each credential in these resources' Secrets that is not a token of the two accounts."""
+    names = {text_at(each, "spec", field) for each in configs for field in ("kubeConfigFile", "nodeKubeConfigFile")}
+    for name in sorted(names):
+        stored = stored_credential(infra, name)
+        if stored.seen is Visibility.PRESENT and stored.account not in ACCOUNTS:
+            owner = f" of {stored.account}" if stored.account else ""
+            end = f" until {stored.expires:%F}" if stored.expires else ""
+            yield (
+                f"This command can't revoke the {stored.what or 'credential'}{owner} in Secret {name}, which remains "
+                f"valid{end}. Delete its account or remove its permissions in the tenant."
+            )
 
 
 def warnings(dpus: Collection[str], infra: InfraCluster) -> Iterator[str]:
-    """Yield the reasons why a DPU might get the new token."""
+    """Yield the reasons why a DPU might keep its access."""
     for name in sorted(set(dpus) - set(map(name_of, infra.nodes))):
         yield f"The infra cluster has no Node {name}. Check the name, unless the Node has been deleted already."
+    for name in (name for name in dpus if not hosts_of([name], infra)):
+        yield f"{name} serves no host now. If it had one that is still admitted, name that with --remove-host."
     selector = map_at(infra.pool.object, "spec", "nodeSelector")
     required = [each for each in list_at(selector, "matchExpressions") if text_at(each, "operator") in ("In", "Exists")]
     labels = [*map_at(selector, "matchLabels"), *(text_at(each, "key") for each in required)]

@@ -107,13 +107,13 @@ def add_output(command: ArgumentParser, *formats: str, text: str = "default: %(d
     command.add_argument("-o", "--output", choices=formats, default=formats[0], help=text)
 
 
-def add_token_renewal(command: argparse.ArgumentParser) -> None:
+def add_token_renewal(command: argparse.ArgumentParser, default: str | None = "on") -> None:
     command.add_argument(
         "--token-renewal",
         dest="renewal",
         choices=("on", "off"),
-        default="on",
-        help="whether the operator may renew the tokens of both accounts; default: on",
+        default=default,
+        help=f"whether the operator may renew the tokens of both accounts; default: {default or 'as before, or on'}",
     )
 
 

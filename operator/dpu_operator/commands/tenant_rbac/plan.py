@@ -1,15 +1,15 @@
 """Renders the ServiceAccounts, roles and bindings that `dpu-operator tenant-rbac` prints.
 
-There are two accounts because their credentials are stored in different places. The operator's account stays in the
-infra cluster. It reads only nodes, pods, namespaces, networks and objects listed by name, and renews both tokens. The
-pods' credentials are on every DPU. With node identity, they may only impersonate the kubelet of a mapped node to
-request a certificate, and the tenant decides what that certificate may do.
+The operator's account reads only nodes, pods, namespaces, networks and objects listed by name, and renews both tokens.
+The DPUs' account is separate, because its token may be on every DPU. With node identity, it may only impersonate the
+kubelet of an admitted host, to request a certificate.
 """
 
 import enum
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from dpu_operator.commands.tenant_rbac import identity_policy
 from dpu_operator.hosts.plan import account_policies as limits
 from dpu_operator.hosts.plan.account_policies import metadata
 from dpu_operator.hosts.plan.admission import impersonation_rules
@@ -79,6 +79,8 @@ class Purpose:
     """Whether the tenant has ValidatingAdmissionPolicies."""
     token_renewal: bool = True
     """Whether the operator may request tokens for both accounts."""
+    shut_out: str | None = None
+    """The value of `identity_policy.SHUT_OUT`, or None to leave it out."""
 
 
 def objects(purpose: Purpose) -> list[Obj]:
@@ -157,11 +159,14 @@ def _granted(name: str, namespace: str | None, rules: list[Obj]) -> list[Obj]:
 
 def _pods(purpose: Purpose) -> list[Obj]:
     if purpose.node_role is not None:
-        role = purpose.node_role.value
+        own = purpose.node_role.value
         # Name each binding after its role, because roleRef is immutable.
-        name = f"dpu-{role}"
-        return [_binding(name, namespace, role, account=DPUS_ACCOUNT) for namespace in (purpose.tenant_namespace, None)]
-    return _granted(DPUS_ACCOUNT, None, impersonation_rules(purpose.nodes))
+        name = f"dpu-{own}"
+        return [_binding(name, namespace, own, account=DPUS_ACCOUNT) for namespace in (purpose.tenant_namespace, None)]
+    role, binding = _granted(DPUS_ACCOUNT, None, impersonation_rules(purpose.nodes))
+    if purpose.shut_out is not None:
+        role["metadata"]["annotations"] = {identity_policy.SHUT_OUT: purpose.shut_out}
+    return [*(identity_policy.objects(purpose.tenant_namespace) if purpose.has_policies else ()), role, binding]
 
 
 def _named(keys: Iterable[TenantKey]) -> list[Obj]:
