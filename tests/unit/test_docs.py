@@ -376,7 +376,7 @@ FOLLOWED_BY = {
     "quickstart.md": "lab/test_demo.py",
     "agent.md": "dpu/test_agent_console.py",
 }
-NOT_FOLLOWED = {"development.md": "it runs the tests", "architecture.md": "diagrams"}
+NOT_FOLLOWED = {"development.md": "it runs the tests", "architecture.md": "diagrams", "firmware.md": "it needs a card"}
 
 
 def test_every_page_with_commands_has_a_test_that_follows_it():
