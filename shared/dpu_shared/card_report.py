@@ -5,15 +5,22 @@ counters wait for the next heartbeat and cause no additional write.
 """
 
 import json
+import re
 from dataclasses import asdict, dataclass, field
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 SIZE_LIMIT = 4096
-"""Characters of the annotation. A card with two functions needs about 1,300."""
+"""Characters of the annotation. A card with two functions needs about 2,000."""
 ITEM_LIMIT = 8
 """Ports, functions, and health reporters of one function. This bounds the number of time series for each DPU."""
 TEXT_LIMIT = 32
 """Characters of a name or a version."""
+ERROR_LIMIT = 160
+"""Characters of a firmware tool's error."""
+SETTINGS_LIMIT = 32
+TOOLS = {"mstconfig": "mstprivhost", "mlxconfig": "mlxprivhost"}
+"""The programs for the firmware settings, in order of preference, each with its companion for the restriction."""
+_DEVICE = r"[0-9a-f]{4,8}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]|/dev/fwctl/fwctl[0-9]{1,4}"
 
 _T = TypeVar("_T")
 
@@ -77,6 +84,42 @@ class HostFlows:
         return {"inbound": self.inbound, "outbound": self.outbound}
 
 
+class Settings(NamedTuple):
+    """The firmware settings that a hand-over needs; `firmware.py` evaluates them. An unknown value is missing."""
+
+    tool: str
+    device: str
+    current: dict[str, int]
+    next_boot: dict[str, int]
+    mode: str = "Unknown"
+    error: str = ""
+    restricted: bool = False
+    """False proves nothing, because mstprivhost prints PRIVILEGED and exits with 0 if its read fails."""
+    rshim_disabled: bool = False
+    """The stored value, which takes effect at a power cycle."""
+    restriction_error: str = ""
+    not_needed: tuple[str, ...] = ()
+    """The parameters that may have any value with this DPU's uplink."""
+
+    @property
+    def restriction_tool(self) -> str:
+        return TOOLS[self.tool]
+
+    def to_document(self) -> dict[str, Any]:
+        return {
+            "tool": self.tool,
+            "device": self.device,
+            "mode": self.mode,
+            "current": self.current,
+            "nextBoot": self.next_boot,
+            "notNeeded": list(self.not_needed),
+            "error": self.error,
+            "restriction": "Restricted" if self.restricted else "NotConfirmed",
+            "rshimDisabled": self.rshim_disabled,
+            "restrictionError": self.restriction_error,
+        }
+
+
 @dataclass(frozen=True, slots=True)
 class CardReport:
     """The links, firmware, health and flows of one card."""
@@ -93,6 +136,8 @@ class CardReport:
     """The card's ports that belong in the uplink, if that is a bond."""
     pod_functions: int | None = field(default=None, compare=False)
     """How many virtual functions connect the host's pods. None without OVN's bridge, and from older agents."""
+    settings: Settings | None = field(default=None, hash=False)
+    """None before the first query, and from older agents."""
 
     def to_document(self) -> dict[str, Any]:
         """Return the report as JSON data. Keys are added but never removed."""
@@ -104,6 +149,7 @@ class CardReport:
             "hostFlows": asdict(self.host_flows) if self.host_flows else None,
             "members": [_link_document(member) for member in self.members],
             "podFunctions": self.pod_functions,
+            "settings": self.settings.to_document() if self.settings else None,
         }
 
     def to_json(self) -> str:
@@ -142,9 +188,41 @@ def parse(text: str) -> CardReport | None:
             host_flows=None if of_host is None else HostFlows(_flows(of_host["inbound"]), _flows(of_host["outbound"])),
             members=tuple(map(_link, _items(document.get("members", [])))),
             pod_functions=None if document.get("podFunctions") is None else _count(document["podFunctions"]),
+            settings=parse_settings(document.get("settings")),
         )
     except (KeyError, TypeError, ValueError, RecursionError):
         return None
+
+
+def parse_settings(found: Any) -> Settings | None:
+    """Parse the firmware settings. Return None if they are missing or malformed, which keeps the rest of a report."""
+    try:
+        # Both become part of commands that an administrator runs as root. A valid one needs no quotes.
+        if found["tool"] not in TOOLS or not re.fullmatch(_DEVICE, found["device"]):
+            return None
+        return Settings(
+            tool=found["tool"],
+            device=found["device"],
+            current=_values(found["current"]),
+            next_boot=_values(found["nextBoot"]),
+            mode=_prose(_text(found["mode"])),
+            error=_prose(found["error"]),
+            restricted=found["restriction"] == "Restricted",
+            rshim_disabled=_typed(found["rshimDisabled"], bool),
+            restriction_error=_prose(found["restrictionError"]),
+            not_needed=tuple(map(_text, _items(found["notNeeded"]))),
+        )
+    except (KeyError, TypeError, ValueError):
+        return None
+
+
+def _values(found: object) -> dict[str, int]:
+    return {_text(name): int(_count(value)) for name, value in list(_typed(found, dict).items())[:SETTINGS_LIMIT]}
+
+
+def _prose(value: object) -> str:
+    """Return text for a message. With backticks, it could pose as a suggested command."""
+    return re.sub(r"[^ -~]|`", "?", _typed(value, str)[:ERROR_LIMIT])
 
 
 def _flows(found: Any) -> FlowCounts:

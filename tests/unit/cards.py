@@ -1,6 +1,16 @@
 """Example telemetry of a card, for the tests of both the agent and the operator."""
 
-from dpu_shared.card_report import CardReport, Firmware, FlowCounts, FunctionReport, HealthReporter, HostFlows, Link
+from dpu_shared import firmware
+from dpu_shared.card_report import (
+    CardReport,
+    Firmware,
+    FlowCounts,
+    FunctionReport,
+    HealthReporter,
+    HostFlows,
+    Link,
+    Settings,
+)
 from dpu_shared.node_report import NodeReport, State
 
 RUNNING, UPDATE = "24.41.1000", "24.43.2026"
@@ -24,6 +34,13 @@ def card(*, link="up", fatal=False, stored=RUNNING, flows=(40, 36), outbound=Non
         HostFlows(FlowCounts(18, 18), FlowCounts(*outbound)) if outbound else None,
         members,
     )
+
+
+def settings(*, now=None, stored=None, **fields):
+    """Return the firmware settings of a correct card with a restricted host, apart from the given values."""
+    current = firmware.WANTED | {"NUM_OF_VFS": 16} | (now or {})
+    found = Settings("mstconfig", FUNCTION, current, current | (stored or {}), firmware.mode(current), restricted=True)
+    return found._replace(**fields)
 
 
 def node_with(report, time, *, boot="boot-1"):

@@ -23,7 +23,7 @@ ANNOTATION = (
 def test_format_is_stable():
     written = json.loads(card(fatal=True).to_json())
     added = written.pop("hostFlows"), written.pop("members"), written["functions"][0].pop("silent")
-    assert written.pop("podFunctions") is None
+    assert (written.pop("podFunctions"), written.pop("settings")) == (None, None)
     assert (written, added) == (json.loads(ANNOTATION), (None, [], False))
     assert parse(ANNOTATION).to_json() == card(fatal=True).to_json()
     assert parse(CardReport().to_json()) == CardReport()
@@ -53,7 +53,7 @@ def test_malformed_card_is_dropped_and_keeps_the_state(text):
 
 
 @given(
-    st.sampled_from(["uplink", "ports", "functions", "flows", "hostFlows", "members", "podFunctions"]),
+    st.sampled_from(["uplink", "ports", "functions", "flows", "hostFlows", "members", "podFunctions", "settings"]),
     st.recursive(
         st.none() | st.integers() | st.text(), lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner)
     ),
