@@ -18,9 +18,10 @@ UNTRIED = {
     "mstconfig -d 03:00.0 set LAG_RESOURCE_ALLOCATION=1",
     "mstconfig -d {address} query",
     "mstconfig -d {function.address} query",
-    "mstconfig -d {address} set INTERNAL_CPU_MODEL=1 INTERNAL_CPU_OFFLOAD_ENGINE=0",
+    "mstconfig -d {address} set INTERNAL_CPU_MODEL=1",
+    "mstconfig -d {address} set INTERNAL_CPU_OFFLOAD_ENGINE=0",
     "mstconfig -d {address} set LAG_RESOURCE_ALLOCATION=1",
-    "mstconfig -d {found[0].address} set",
+    "mstconfig -d {found[0].address} set LINK_TYPE_P1=ETH",
     "chronyc sources",
     "chronyc tracking",
     # the parts of OpenShift's client that kubectl does not have

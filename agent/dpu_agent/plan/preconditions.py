@@ -18,12 +18,18 @@ DRIVER = "mlx5_core"
 _SHOWN = 4
 """Maximum number of netdevs to list in a message."""
 _ADDRESS = re.compile(r"(.+)\.([0-7])")
-_NIC_MODE = (
-    ". In NIC mode the ARM side has no functions: on the host, set INTERNAL_CPU_OFFLOAD_ENGINE=0 with mstconfig."
+_BLUEFIELD_2 = (
+    "on a BlueField-2, add INTERNAL_CPU_PAGE_SUPPLIER=0 INTERNAL_CPU_ESWITCH_MANAGER=0 INTERNAL_CPU_IB_VPORT0=0"
 )
+_NIC_MODE = (
+    ". In NIC mode the ARM side has no functions: boot the host into a system that has mstconfig, and set "
+    f"INTERNAL_CPU_OFFLOAD_ENGINE=0 there first ({_BLUEFIELD_2})."
+)
+# Two commands, because separated-host mode hides the second one's parameter until the first is stored.
 _OPERATING_MODE = (
-    "Put it into DPU mode: `mstconfig -d {address} set INTERNAL_CPU_MODEL=1 INTERNAL_CPU_OFFLOAD_ENGINE=0` "
-    "(the first is 0 in separated-host mode, the second 1 in NIC mode), and power-cycle the host."
+    "On the DPU, run `mstconfig -d {address} set INTERNAL_CPU_MODEL=1`, then "
+    "`mstconfig -d {address} set INTERNAL_CPU_OFFLOAD_ENGINE=0` "
+    f"({_BLUEFIELD_2}), and power-cycle the host."
 )
 
 
@@ -172,7 +178,7 @@ def _eswitches(observation: Observation, config: HostConfig | None) -> Iterator[
         yield DpuProblem(
             Reason.NOT_ESWITCH_MANAGER,
             "All ports of the card are in InfiniBand mode, in which there are no eswitches.",
-            f"Set LINK_TYPE_P1=ETH with `mstconfig -d {found[0].address} set`, and power-cycle the host.",
+            f"On the DPU, run `mstconfig -d {found[0].address} set LINK_TYPE_P1=ETH`, and power-cycle the host.",
             State.BLOCKED,
         )
         return
