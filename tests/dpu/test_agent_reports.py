@@ -7,7 +7,7 @@ import pytest
 
 from dpu_agent import __version__
 from dpu_shared import node_report
-from dpu_shared.card_report import CardReport, Firmware, FunctionReport, HealthReporter, Link
+from dpu_shared.card_report import CardReport, Firmware, FunctionReport, HealthReporter, Link, Settings
 from dpu_shared.node_report import State, believed
 from dpu_shared.steps import Disruption
 from tests.unit.cards import RUNNING, UPDATE
@@ -127,6 +127,14 @@ def test_card_telemetry_reaches_the_node(vm, infra):
         functions=(
             FunctionReport(FUNCTIONS[0], Firmware(RUNNING, UPDATE), reporters(in_error="tx")),
             FunctionReport(FUNCTIONS[1], Firmware(RUNNING, RUNNING), reporters(in_error="fw_fatal")),
+        ),
+        settings=Settings(
+            "mstconfig",
+            FUNCTIONS[0],
+            {},
+            {},
+            error="mstconfig is not installed",
+            not_needed=("LINK_TYPE_P2", "LAG_RESOURCE_ALLOCATION"),
         ),
     )
     try:

@@ -14,11 +14,13 @@ from dpu_agent.api import address
 from dpu_agent.commands import local_http
 from dpu_agent.commands.wiring import Pipeline, resolve_root
 from dpu_agent.dpu import real
+from dpu_agent.dpu.firmware import FirmwareTools
 from dpu_agent.loop import memory
 from dpu_agent.loop.daemon import Daemon
 from dpu_agent.loop.reconciler import DpuReconciler
 from dpu_agent.loop.retries import Retries
 from dpu_agent.output import logs
+from dpu_agent.paths import Paths
 from dpu_agent.report.node_reporter import NodeReporter
 from dpu_agent.report.tenant_api import TenantApiWatch
 
@@ -44,8 +46,11 @@ def main(arguments: argparse.Namespace) -> int:
         clock=time.monotonic,
         drained=lambda: reporter.host_drained,
     )
-    daemon = Daemon(reconciler=reconciler, machine=machine, reporter=reporter)
-    if not asyncio.run(daemon.run(partial(local_http.serve, where, daemon, daemon.settled))):
+    tools = FirmwareTools(Paths(root))
+    daemon = Daemon(reconciler=reconciler, machine=machine, reporter=reporter, read_settings=tools.read)
+    idle = asyncio.run(daemon.run(partial(local_http.serve, where, daemon, daemon.settled)))
+    tools.close()
+    if not idle:
         # A call that is stuck in a library cannot be interrupted, and could block the interpreter's shutdown.
         logging.shutdown()
         sys.stdout.flush()

@@ -12,6 +12,7 @@ from dpu_agent.commands.printing import Document, show
 from dpu_agent.commands.wiring import open_machine, resolve_root
 from dpu_agent.output.console import status_text
 from dpu_agent.output.documents import SCHEMA_VERSION, status_document
+from dpu_agent.paths import Paths
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.errors import UserError
@@ -64,12 +65,14 @@ def query_agent(where: Address) -> dict[str, Any] | None:
 
 
 def _observe_status(root: Path) -> Document:
+    from dpu_agent.dpu.firmware import FirmwareTools  # noqa: PLC0415
     from dpu_agent.loop.telemetry import CardMonitor  # noqa: PLC0415 - not needed if an agent is running
 
     with open_machine(root) as (machine, observe):
         observation = observe()
-        monitor = CardMonitor(machine)
+        monitor = CardMonitor(machine, read_settings=FirmwareTools(Paths(root)).read)
         monitor.refresh(observation, max_age=0, wait=_READ_TIMEOUT)
+        monitor.refresh_settings(observation, wait=None)  # the tools have their own timeout
     found = plan(observation)
     sys.stdout.flush()
     return status_document(

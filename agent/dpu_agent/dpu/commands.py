@@ -7,7 +7,7 @@ from typing import NamedTuple
 from dpu_agent.machine import MachineError
 from dpu_agent.paths import command_prefix
 
-_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Commands(NamedTuple):
@@ -20,7 +20,7 @@ class Commands(NamedTuple):
     """
 
     root: Path
-    path: str = _PATH
+    path: str = PATH
 
     def run(self, *command: str, seconds: float, hint: str) -> str:
         """Run a command and return its output.

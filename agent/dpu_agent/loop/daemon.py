@@ -23,6 +23,7 @@ from dpu_agent.model.decision import DpuVerdict
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Agent, Counters, Snapshot, node_report, stuck_verdict
 from dpu_agent.model.telemetry import Telemetry
+from dpu_shared.card_report import Settings
 from dpu_shared.errors import UserError
 from dpu_shared.node_report import State
 
@@ -65,6 +66,7 @@ class Daemon(Agent):
         reconciler: runs each iteration.
         machine: the source of the events that wake the loop.
         reporter: writes the report to the Node.
+        read_settings: see `CardMonitor`.
         clock: returns monotonic seconds.
         pace: the loop's timing.
 
@@ -76,6 +78,7 @@ class Daemon(Agent):
         reconciler: DpuReconciler,
         machine: Machine,
         reporter: "NodeReporter",
+        read_settings: Callable[[str], Settings | None] = lambda _: None,
         clock: Callable[[], float] = time.monotonic,
         pace: LoopTiming | None = None,
     ) -> None:
@@ -87,7 +90,9 @@ class Daemon(Agent):
         self._reconciler = reconciler
         self._machine = machine
         self._reporter = reporter
-        self._monitor = CardMonitor(machine, on_reading=lambda: self._call_soon(self._report_card), clock=clock)
+        self._monitor = CardMonitor(
+            machine, read_settings=read_settings, on_reading=lambda: self._call_soon(self._report_card), clock=clock
+        )
         self._worker = CallThread("machine")  # one thread, because some libraries are tied to their thread
         self._loop: asyncio.AbstractEventLoop | None = None
         self._woken = asyncio.Event()
@@ -131,6 +136,7 @@ class Daemon(Agent):
 
     def refresh_telemetry(self) -> None:
         if self.snapshot:
+            self._monitor.refresh_settings(self.snapshot.observation, on_demand=True)
             self._monitor.refresh(self.snapshot.observation, max_age=FRESH, wait=1.0)
 
     def age(self) -> float:
@@ -228,6 +234,9 @@ class Daemon(Agent):
         self._report()
         if self.snapshot:
             self._monitor.refresh(self.snapshot.observation, max_age=PERIOD)
+            # The host's network comes first. A new DPU connects its host only in the hand-over, whose checks need this.
+            if self.verdict().serves or self.verdict().state in (State.REBOOT_REQUIRED, State.BLOCKED):
+                self._monitor.refresh_settings(self.snapshot.observation)
 
     async def _wait_for_work(self, ended: float) -> None:
         """Wait for an event, the resync timer, or the next retry."""

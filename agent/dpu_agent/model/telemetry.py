@@ -27,3 +27,5 @@ class Telemetry:
     """Unlike `card.flows`, this is also set if hardware offload is disabled."""
     flows_age: float | None = None
     unseen: tuple[Unseen, ...] = ()
+    settings_age: float | None = None
+    reading_settings: bool = False

@@ -5,6 +5,7 @@ from typing import Any
 
 from dpu_agent.model.observation import Observation
 from dpu_agent.model.reasons import Reason
+from dpu_shared.card_report import parse_settings
 from dpu_shared.safe_text import printable
 from dpu_shared.steps import Disruption
 
@@ -58,6 +59,7 @@ def status_text(status: Document) -> str:
         lines.append("")
     if "card" in status:
         _section(lines, f"Card{_ago(status, 'cardAgeSeconds')}", [[line] for line in _card(status["card"])])
+        _section(lines, f"Firmware settings{_ago(status, 'settingsAgeSeconds')}", _settings(status))
     _section(lines, _count(len(status["problems"]), "problem"), [_problem(item) for item in status["problems"]])
     _section(lines, "Failed", [_failure(failure) for failure in status["failures"]])
     failed = [failure["step"] for failure in status["failures"]]
@@ -136,6 +138,19 @@ def _card(card: Document) -> Iterator[str]:
     if any(not reporter["healthy"] for function in card["functions"] for reporter in function["health"]):
         yield "For the cause of the error, see `devlink health show` and `journalctl -k -g mlx5_core`."
     yield from (f"not read: {item['message']}" for item in card["unseen"])
+
+
+def _settings(status: Document) -> Iterator[list[str]]:
+    from dpu_shared import firmware  # noqa: PLC0415 - a dry run does not need it
+
+    if settings := parse_settings(status["card"].get("settings")):
+        yield [firmware.summary(settings)]
+        for name, stored in settings.next_boot.items():
+            current = settings.current.get(name, "unknown")
+            yield [f"{name}: {current}" + ("" if current == stored else f", next boot {stored}")]
+        yield [f"- {message}" for message in firmware.warnings(settings)]
+    if status.get("readingSettings"):
+        yield ["The agent is reading them now. Run this command again in 20 s."]
 
 
 def _link(link: Document) -> str:

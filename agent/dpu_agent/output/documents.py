@@ -79,6 +79,8 @@ def status_document(
         "reportAgeSeconds": _seconds(report_age),
         "cardAgeSeconds": _seconds(telemetry.card_age),
         "hardwareOffloadAgeSeconds": _seconds(telemetry.flows_age),
+        "settingsAgeSeconds": _seconds(telemetry.settings_age),
+        "readingSettings": telemetry.reading_settings,
         "bootId": observation.boot_id,
         "configHash": plan.config.config_hash() if plan.config else "",
         "hostPfMacs": list(plan.host_pf_macs),

@@ -119,6 +119,21 @@ class HostFlowsAnswer(TypedDict):
     outbound: FlowsAnswer
 
 
+class SettingsAnswer(TypedDict):
+    """The card's firmware settings. An unknown value is missing. `restriction` is `Restricted` or `NotConfirmed`."""
+
+    tool: str
+    device: str
+    mode: str
+    current: dict[str, int]
+    nextBoot: dict[str, int]
+    notNeeded: list[str]
+    error: str
+    restriction: str
+    rshimDisabled: bool
+    restrictionError: str
+
+
 class CardAnswer(TypedDict):
     """The card's links, firmware and health."""
 
@@ -129,6 +144,7 @@ class CardAnswer(TypedDict):
     hostFlows: HostFlowsAnswer | None
     members: list[LinkAnswer]
     podFunctions: int | None
+    settings: SettingsAnswer | None
     unseen: list[UnseenAnswer]
 
 
@@ -153,6 +169,8 @@ class StatusAnswer(_Document):
     reportAgeSeconds: float | None
     cardAgeSeconds: float | None
     hardwareOffloadAgeSeconds: float | None
+    settingsAgeSeconds: float | None
+    readingSettings: bool
     hostPfMacs: list[str]
     hardwareOffload: OffloadAnswer | None
     card: CardAnswer

@@ -5,13 +5,15 @@ from dataclasses import replace
 from dpu_agent.model.observation import EswitchMode, Flows, Netdev, Observation
 from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.bond import member_states
-from dpu_agent.plan.offload_problems import configured_uplink
-from dpu_agent.plan.ports import netdev, uplink_names
-from dpu_shared.card_report import CardReport, FlowCounts, Link
+from dpu_agent.plan.offload_problems import HASHING, configured_uplink
+from dpu_agent.plan.ports import functions, netdev, uplink_names
+from dpu_shared.card_report import CardReport, FlowCounts, Link, Settings
 from dpu_shared.host_config import Offload
 
 
-def card_report(observation: Observation, readings: CardReadings, flows: Flows | None) -> CardReport:
+def card_report(
+    observation: Observation, readings: CardReadings, flows: Flows | None, settings: Settings | None = None
+) -> CardReport:
     """Build the report about the card."""
     cards = uplink_names(observation)
     ports = tuple(_link(found, readings) for name in sorted(cards) if (found := netdev(observation, name)))
@@ -29,9 +31,21 @@ def card_report(observation: Observation, readings: CardReadings, flows: Flows |
     config = observation.configuration.current or observation.configuration.last_good
     wanted = config is not None and config.hardware_offload is not Offload.DISABLED
     report = CardReport(uplink, ports, readings.functions, members=members, pod_functions=_pod_functions(observation))
+    if settings:
+        report = replace(report, settings=settings._replace(not_needed=_not_needed(observation)))
     if not (flows and wanted and can_offload):
         return report
     return replace(report, flows=FlowCounts(flows.total, flows.offloaded), host_flows=flows.of_host)
+
+
+def _not_needed(observation: Observation) -> tuple[str, ...]:
+    """Return the firmware parameters that the uplink does not depend on. Without an uplink, assume the first port."""
+    uplink = configured_uplink(observation)
+    bond = netdev(observation, uplink.bond) if uplink and uplink.bond else None
+    if bond:
+        return () if bond.bond_mode in HASHING else ("LAG_RESOURCE_ALLOCATION",)
+    is_second = uplink is not None and functions(observation)[0] not in uplink.functions
+    return ("LINK_TYPE_P1" if is_second else "LINK_TYPE_P2", "LAG_RESOURCE_ALLOCATION")
 
 
 def _pod_functions(observation: Observation) -> int | None:

@@ -15,7 +15,7 @@ from dpu_agent.plan.ports import netdev, uplink_names
 from dpu_shared.host_config import HostConfig, Offload
 from dpu_shared.node_report import State
 
-_HASHING = ("balance-xor", "802.3ad")
+HASHING = ("balance-xor", "802.3ad")
 """Bond modes in which the card balances flows itself. In other modes it pins the host's functions to ports."""
 _FIRMWARE = "`mstconfig -d {address} set LAG_RESOURCE_ALLOCATION=1`, and power-cycle the host"
 
@@ -149,9 +149,9 @@ def _detached(observation: Observation, bond: Netdev) -> Iterator[tuple[str, str
 def _bond_hint(bond: Netdev, function: PciFunction) -> str:
     """Return the hint for getting a bond offloaded, leaving out settings that the bond already has."""
     firmware = _FIRMWARE.format(address=function.address)
-    if bond.bond_mode in _HASHING:
+    if bond.bond_mode in HASHING:
         return f"The firmware may lack a setting: {firmware}. See `journalctl -k -g lag` for the driver's messages."
-    mode = f"Set the bond mode to {' or '.join(_HASHING)}, for which the firmware needs a setting: {firmware}."
+    mode = f"Set the bond mode to {' or '.join(HASHING)}, for which the firmware needs a setting: {firmware}."
     if bond.bond_mode not in ("", "active-backup"):
         return mode
     return (

@@ -28,6 +28,7 @@ from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.unit.agent import worlds as w
 from tests.unit.agent.fakes import BUSY, Part, Pipeline, blocking, configured, raising
+from tests.unit.cards import settings
 from tools.programs import waiting
 
 REBOOT = HostConfig(max_disruption=Disruption.REBOOT)
@@ -65,7 +66,7 @@ class Operator:
 class Service:
     """One daemon on a fake machine, in the test's own loop."""
 
-    def __init__(self, tmp_path, world, config=REBOOT, **pace):
+    def __init__(self, tmp_path, world, config=REBOOT, read_settings=lambda _: None, **pace):
         self.part = Part(world)
         self.operator = Operator()
         self.root = configured(tmp_path / "root", config)
@@ -85,6 +86,7 @@ class Service:
             reconciler=reconciler,
             machine=self.part.machine(),
             reporter=self.operator,
+            read_settings=read_settings,
             pace=LoopTiming(**(usual | pace)),
         )
 
@@ -140,6 +142,28 @@ async def test_hung_telemetry_delays_no_repair_and_is_reported_when_it_returns(t
         await until(lambda: service.operator.reports[-1].card.functions)
     assert not service.operator.reports[-1].card.functions[0].health[0].healthy
     assert service.operator.reports[-1].state is State.READY
+
+
+@pytest.mark.parametrize(("world", "state"), [(w.healthy(), State.READY), (w.first_boot(), State.REBOOT_REQUIRED)])
+async def test_slow_or_wrong_settings_do_not_affect_the_state(tmp_path, world, state):
+    release = threading.Event()
+    service = Service(tmp_path, world, HostConfig(), lambda _: release.wait(TIMEOUT) and settings(now={"SRIOV_EN": 0}))
+    async with service.running():
+        await until(lambda: service.daemon.telemetry().reading_settings)
+        assert service.operator.reports[-1].state is state
+        release.set()
+        await until(lambda: service.operator.reports[-1].card.settings)
+    assert (service.operator.reports[-1].state, service.operator.reports[-1].warning) == (state, "")
+
+
+async def test_settings_wait_for_the_bridge_unless_requested(tmp_path):
+    service = Service(tmp_path, w.early_boot(), read_settings=lambda _: settings())
+    async with service.running():
+        await until(lambda: service.operator.reports and service.daemon.counters.turns)
+        found = service.daemon.telemetry()
+        assert (found.reading_settings, found.card.settings) == (False, None)
+        service.daemon.refresh_telemetry()
+        await until(lambda: service.daemon.telemetry().card.settings)
 
 
 async def test_warning_is_reported(tmp_path):

@@ -6,13 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from dpu_agent.loop.telemetry import LONGEST_PAUSE, PAUSE_FACTOR, CardMonitor
+from dpu_agent.loop.telemetry import LONGEST_PAUSE, PAUSE_FACTOR, SETTINGS_ATTEMPTS, SETTINGS_PAUSE, CardMonitor
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Configuration, Flows
 from dpu_shared.card_report import FlowCounts, Link
 from dpu_shared.host_config import HostConfig, Offload
 from tests.unit.agent import worlds as w
 from tests.unit.agent.fakes import Clock, Part
+from tests.unit.cards import settings
 from tools.programs.waiting import eventually
 
 
@@ -20,7 +21,17 @@ class Bench:
     def __init__(self):
         self.world, self.clock = w.healthy(), Clock()
         self.part = Part(self.world)
-        self.monitor = CardMonitor(self.part.machine(), clock=self.clock)
+        self.settings, self.queries = settings(), 0
+        self.monitor = CardMonitor(self.part.machine(), read_settings=self._query, clock=self.clock)
+
+    def _query(self, _address):
+        self.queries += 1
+        return self.settings
+
+    def count_queries(self, *, after=SETTINGS_PAUSE, on_demand=False):
+        self.clock.now += after
+        self.monitor.refresh_settings(self.world, on_demand=on_demand, wait=60)
+        return self.queries
 
     def read(self, *, after=0.0, wait=60):
         self.clock.now += after
@@ -113,3 +124,32 @@ def test_hung_reading_blocks_nothing_and_is_not_started_again(bench):
     finally:
         release.set()
     eventually(lambda: bench.read().card_age == 0, "a new reading")
+
+
+def test_settings_are_read_once_and_then_on_demand(bench):
+    assert [bench.count_queries(), bench.count_queries(), bench.count_queries(on_demand=True)] == [1, 1, 2]
+    assert bench.count_queries(after=1, on_demand=True) == 2
+
+
+def test_failed_query_is_retried_a_few_times(bench):
+    bench.settings = settings(next_boot={}, error="busy")
+    assert max(bench.count_queries() for _ in range(9)) == SETTINGS_ATTEMPTS
+
+
+def test_settings_are_not_read_on_a_host(bench):
+    bench.world = w.server_with_card()
+    assert bench.count_queries(on_demand=True) == 0
+
+
+@pytest.mark.parametrize(
+    ("world", "expected"),
+    [
+        (w.healthy(), ("LINK_TYPE_P2", "LAG_RESOURCE_ALLOCATION")),
+        (w.with_bridge(w.healthy(), "br-ex", ports=(w.uplink_on("p1"),)), ("LINK_TYPE_P1", "LAG_RESOURCE_ALLOCATION")),
+        (w.on_bond(w.healthy(), mode="active-backup"), ("LAG_RESOURCE_ALLOCATION",)),
+        (w.on_bond(w.healthy()), ()),
+    ],
+)
+def test_needed_settings_follow_the_uplink(bench, world, expected):
+    bench.count_queries()
+    assert bench.monitor.latest(world).card.settings.not_needed == expected

@@ -19,7 +19,8 @@ from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.steps import Disruption
 from tests.unit.agent import worlds as w
-from tests.unit.cards import UPDATE, card
+from tests.unit.cards import UPDATE, card, settings
+from tests.unit.docpages import blocks, page
 from tools.programs.waiting import eventually
 
 
@@ -152,6 +153,15 @@ def test_status_names_a_direction_without_offload(offloaded):
 
 def test_status_marks_the_members_of_a_bond():
     assert "  bond member p1: no carrier" in status_lines(Telemetry(card(p1="no carrier"), 0))
+
+
+@pytest.mark.parametrize("reading", [False, True])
+def test_status_shows_the_settings_as_documented(reading):
+    now = {"INTERNAL_CPU_OFFLOAD_ENGINE": 0, "SRIOV_EN": 1, "NUM_OF_VFS": 16}
+    found = settings(current=now, next_boot=now | {"NUM_OF_VFS": 0}, rshim_disabled=True)
+    lines = status_lines(Telemetry(replace(card(), settings=found), settings_age=12, reading_settings=reading))
+    assert next(blocks(page("firmware.md")))[1].strip() in "\n".join(lines)
+    assert ("reading them now" in lines[-1]) == reading
 
 
 def test_status_of_an_older_agent_has_no_card():
