@@ -13,7 +13,7 @@ from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import RESOLVES, USUALLY_RESOLVES, Course, known_reason
 from dpu_operator.model.shell import quoted
-from dpu_shared import console
+from dpu_shared import console, firmware
 from dpu_shared.errors import UserError
 
 _MARKS = {
@@ -95,6 +95,9 @@ def text(tenant: TenantStatus, record: Health) -> list[str]:
     """Return the lines for a terminal: each fact, and then each cause."""
     lines = [f"{record.dpu or 'No DPU'}, of {tenant.name}, in {record.host or 'no host'}", ""]
     lines += [f"{_mark(fact):<8}{fact.subject:<15}{fact.message}" for fact in record.facts]
+    if settings := tenant.settings.get(record.dpu):
+        lines += ["", f"Firmware settings: {firmware.summary(settings)}."]
+        lines += [f"Warning: {message}" for message in firmware.warnings(settings)]
     if record.awaits_hand_over and record.cause and is_good(tenant, record):
         waits = f"Nothing is broken. {record.dpu} waits for the hand-over of {record.host}."
         return [*lines, "", waits, *filter(None, [record.cause.remedy])]

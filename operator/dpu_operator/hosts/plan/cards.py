@@ -17,8 +17,8 @@ from dpu_operator.plan.reports import report_on
 MAX_FUNCTIONS = 128
 """The most virtual functions per Mellanox port that the SR-IOV network operator accepts."""
 _FIRMWARE_REMEDY = (
-    "Set SRIOV_EN=1 and NUM_OF_VFS in the card's firmware, one for the host and one for each of its pods, and "
-    "power-cycle the host."
+    "On its DPU, set SRIOV_EN=1, PF_NUM_OF_VF_VALID=0 and NUM_OF_VFS in the card's firmware, one for the host and one "
+    "for each of its pods, and power-cycle the host."
 )
 
 

@@ -24,8 +24,10 @@ from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
-from dpu_operator.plan.pods import serving, waiting
+from dpu_operator.plan.pods import serving, underlay, waiting
 from dpu_operator.plan.tenant.topology import Topology
+from dpu_shared import firmware
+from dpu_shared.card_report import Settings
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +43,8 @@ class TenantStatus:
     """Whether each node of the tenant cluster is Ready."""
     functions: Mapping[str, Capacity] = field(default_factory=dict)
     """The virtual functions of each DPU's host, if that depends on it."""
+    settings: Mapping[str, Settings] = field(default_factory=dict)
+    """The firmware settings that each DPU has reported in this boot. They are no part of its health."""
 
     @property
     def dpus(self) -> list[Health]:
@@ -76,7 +80,11 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     health = records.evaluate(infra, tenant, mapping=mapping, waits=waits, conditions=conditions, findings=known)
     nodes = {name_of(node): is_ready(node) for node in tenant.nodes}
     functions = capacity.by_dpu(infra, tenant, mapping.tenant_nodes)
-    return TenantStatus(infra.owner, (*unread(infra), *troubles(infra)), health, releases(infra), nodes, functions)
+    reports = {name_of(node): underlay.report_of(node) for node in members}
+    settings = {dpu: each.card.settings for dpu, each in reports.items() if each and each.card and each.card.settings}
+    return TenantStatus(
+        infra.owner, (*unread(infra), *troubles(infra)), health, releases(infra), nodes, functions, settings
+    )
 
 
 def _unpublished(conditions: list[Condition]) -> Iterator[Fact]:
@@ -131,6 +139,8 @@ def as_data(tenant: TenantStatus, record: Health, *, with_cause: bool = False) -
     if with_cause:
         causes = [_details(cause) for cause in tenant.causes(record)]
         data |= {"cause": causes[0] if causes else None, "causes": causes}
+        found = tenant.settings.get(record.dpu)
+        data["firmwareSettings"] = {**found.to_document(), "warnings": firmware.warnings(found)} if found else None
     return data
 
 

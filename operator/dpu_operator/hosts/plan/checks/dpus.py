@@ -4,8 +4,9 @@ from collections.abc import Iterator
 
 from dpu_operator.hosts.model import Readiness
 from dpu_operator.hosts.plan import hand_over, steps
-from dpu_operator.hosts.plan.checks.result import Finding, failed, pending, warning
+from dpu_operator.hosts.plan.checks.result import Finding, check, failed, pending, warning
 from dpu_operator.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.model.checks import CheckLine
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import condition, list_at, map_at, text_at
 from dpu_operator.model.kinds import CONFIG_MAP
@@ -18,6 +19,7 @@ from dpu_operator.plan.pods import underlay
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.topology import detect
+from dpu_shared import firmware
 
 
 def operator(dpu: ServingDpu, readiness: Readiness) -> Iterator[Finding]:
@@ -64,6 +66,18 @@ def dpu_itself(host: HostState, dpu: ServingDpu) -> Iterator[Finding]:
     statuses = list_at(dpu.pod, "status", "initContainerStatuses")
     if dpu.pod is None or any(text_at(each, "state", "waiting", "message") for each in statuses):
         yield from map(pending, steps.wait_for_dpu_pod(dpu))
+
+
+def firmware_settings(dpu: ServingDpu | None) -> list[CheckLine]:
+    """Check the card's firmware settings, if its agent reports them.
+
+    They only warn, because the reading may be older than a correction. Other checks fail if the card does not work now.
+    """
+    report = underlay.report_of(dpu.node) if dpu else None
+    if not (report and report.card and (settings := report.card.settings)):
+        return []
+    passed = f"No setting is wrong or pending: {firmware.summary(settings)}."
+    return check("firmware", map(warning, firmware.warnings(settings)), passed)
 
 
 def mapping(host: HostState, dpu: ServingDpu) -> Iterator[Finding]:

@@ -38,10 +38,11 @@ def before_hand_over(
         listed = f"spec.hosts.takeBack of {dpu.infra.owner} lists {name}, so the operator would take it back."
         basics += check("selection", [failed(f"{listed} Remove it there first.")], "")
     if dpu is None or port is None:
-        return basics
+        return basics + dpus.firmware_settings(dpu)  # they may be why the host has no usable port
     found = [
         *check("operator", dpus.operator(dpu, readiness), f"The operator runs and serves {dpu.infra.owner}."),
         *check("DPU", dpus.dpu_itself(host, dpu), f"{dpu.name} is ready for its host."),
+        *dpus.firmware_settings(dpu),
         *check(
             "features",
             features.findings(host, dpu, readiness, inventory),
@@ -168,8 +169,10 @@ def _connection(host: HostState) -> Iterator[Finding]:
         return
     yield failed(
         f"{host.name} does not reach the API server, so it must be fixed at its console. {steps.node_status(host)} "
-        "If its DPU is down, start the DPU, or connect the host through another port, or set the card to NIC mode "
-        "(INTERNAL_CPU_OFFLOAD_ENGINE=1) and power-cycle the host."
+        "If its DPU is down, start the DPU, or connect the host through another port. Unless the host is restricted, "
+        "you can also set the card to NIC mode: boot the host into a system that has mstconfig, set "
+        "INTERNAL_CPU_OFFLOAD_ENGINE=1 (on a BlueField-2, add INTERNAL_CPU_PAGE_SUPPLIER=1 "
+        "INTERNAL_CPU_ESWITCH_MANAGER=1 INTERNAL_CPU_IB_VPORT0=1), and power-cycle the host."
     )
 
 

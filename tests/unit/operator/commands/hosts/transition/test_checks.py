@@ -21,7 +21,9 @@ from dpu_operator.model.kinds import (
     SRIOV_POLICY,
 )
 from dpu_operator.model.objects import Ref
+from dpu_shared.card_report import CardReport
 from dpu_shared.node_report import State
+from tests.unit.cards import settings
 from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj, port
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, gateway, mac_of, pod
@@ -279,6 +281,20 @@ def test_warning_comes_before_the_first_change(world, command, case):
     arrange, message = WARNINGS[case]
     arrange(world)
     assert message in command.hand_over().out.partition("Cordon and taint")[0]
+
+
+def test_firmware_settings_only_warn(world, command):
+    world.report(card=CardReport(settings=settings()))
+    assert findings(command) == []
+    world.report(card=CardReport(settings=settings(stored={"SRIOV_EN": 0}, restricted=False, error="busy")))
+    assert [result for result, _ in findings(command)] == ["warning"] * 3
+    assert "`mstconfig -d 0000:03:00.0 set SRIOV_EN=1`" in command.hand_over().out.partition("Cordon and taint")[0]
+
+
+def test_firmware_command_is_shown_for_a_host_without_functions(world, command):
+    world.cards(HOST, PORT | {"totalvfs": 0})
+    world.report(card=CardReport(settings=settings(now={"PF_NUM_OF_VF_VALID": 1})))
+    assert "set PF_NUM_OF_VF_VALID=0`" in command("hand-over", HOST, "--dry-run", code=3).out
 
 
 def test_command_waits_for_the_device_plugin_to_be_updated(world, command, monkeypatch):
