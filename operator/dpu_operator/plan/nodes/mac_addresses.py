@@ -19,6 +19,7 @@ from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_shared.node_report import HOST_PF_MACS, LENGTH_LIMIT
 
+HOST_ADDRESS_ANNOTATION = "k8s.ovn.org/primary-dpu-host-addr"
 GATEWAY_ANNOTATION = "k8s.ovn.org/l3-gateway-config"
 ENCAP_ANNOTATION = "k8s.ovn.org/node-encap-ips"
 

@@ -27,7 +27,7 @@ from dpu_operator.model.planned import Problem
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes import host_gateway, unread
-from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION
+from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION, HOST_ADDRESS_ANNOTATION, annotated
 from dpu_operator.plan.nodes.mapping import MAC_ADDRESS, Assignment, MappedNode, NodeMapping
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABLE, override_variables
 from dpu_operator.plan.objects import meta, stamp
@@ -115,8 +115,13 @@ class TenantNetwork:
         return bool(self.host_label) and node is not None and self.host_label not in map_at(node, "metadata", "labels")
 
     def address_of(self, tenant_node: str) -> str:
-        """Return the node's internal IPv4 address, or ''."""
-        return self._by_name.get(tenant_node, "")
+        """Return the IPv4 address of the host's port on the DPU, or ''.
+
+        That is the Node's, unless it is on another card (ovn-kubernetes, pkg/node/gateway_init.go, in DPU mode).
+        """
+        node = self._nodes.get(tenant_node, {})
+        published = text_at(annotated(node, HOST_ADDRESS_ANNOTATION), "ipv4").partition("/")[0]
+        return published if _unicast(published) else _internal_address(node)
 
     def owner_of(self, address: str) -> str:
         """Return the tenant node that has this address, or ''."""
@@ -127,10 +132,6 @@ class TenantNetwork:
     @cached_property
     def _nodes(self) -> dict[str, Obj]:
         return {name_of(node): node for node in self.tenant_nodes}
-
-    @cached_property
-    def _by_name(self) -> dict[str, str]:
-        return {name_of(node): _internal_address(node) for node in reversed(self.tenant_nodes)}
 
     @cached_property
     def _by_address(self) -> dict[str, str]:

@@ -11,9 +11,10 @@ from dataclasses import dataclass
 from itertools import chain
 
 from dpu_operator.model.reasons import Reason
+from dpu_operator.plan.nodes.mac_addresses import HOST_ADDRESS_ANNOTATION
 
 MGMT_PORT = "k8s.ovn.org/node-mgmt-port"
-DPU_HOST_ADDR = "k8s.ovn.org/primary-dpu-host-addr"
+DPU_HOST_ADDR = HOST_ADDRESS_ANNOTATION
 SUBNETS = "k8s.ovn.org/node-subnets"
 CHASSIS_ID = "k8s.ovn.org/node-chassis-id"
 

@@ -20,6 +20,8 @@ from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import NETWORK_CONFIG_POLICY, NETWORK_STATE, SRIOV_NODE_STATE, Obj
 from dpu_operator.plan.nodes.mac_addresses import annotated, normalize
 
+SOURCE_ROUTING = "dpu.openshift.io/source-routing"
+"""On a host's Node, with the value `configured`: the administrator has added the routes of docs/hosts.md."""
 _BRIDGE = "br-ex"
 _HOST_CIDRS = "k8s.ovn.org/host-cidrs"
 _NMSTATE_FOLDER = "/etc/nmstate/openshift"
@@ -72,6 +74,12 @@ def address(host: HostState, port: Port, readiness: Readiness) -> Iterator[Findi
         own = next((each for each in interfaces if dig(each, "name") == port.name), None)
         if not (list_at(own, "ipv4", "address") if own else _ipv4_subnets(host.node) > 1):
             yield failed(f"{elsewhere}, which has none. Give {port.name} an IPv4 address: ovnkube exits without one.")
+        elif text_at(host.node, "metadata", "annotations", SOURCE_ROUTING) != "configured":
+            yield failed(
+                f"{elsewhere}, so its reverse-path filter would drop packets from the pods of other hosts. Move the "
+                f"address to {port.name}. Or add the routes in docs/hosts.md, and annotate the Node with "
+                f"{SOURCE_ROUTING}=configured."
+            )
         elif own is None:
             yield warning(f"{elsewhere}. Make sure that one of the host's other IPv4 addresses is on {port.name}.")
 

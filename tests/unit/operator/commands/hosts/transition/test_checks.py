@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from dpu_operator.hosts.plan.checks.card import SOURCE_ROUTING
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, NETWORK_REF, SRIOV_CONFIG_REF
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE
@@ -78,7 +79,8 @@ def network_state(world, *interfaces):
     world.tenant.put(obj(NETWORK_STATE, HOST, status={"currentState": {"interfaces": list(interfaces)}}))
 
 
-def address_elsewhere(world, *cidrs):
+def address_elsewhere(world, *cidrs, routes="configured"):
+    world.annotate(HOST, {SOURCE_ROUTING: routes})
     world.cards(HOST, ONBOARD, PORT)
     cidrs = json.dumps(["192.0.2.31/24", *cidrs])
     world.annotate(HOST, {workers.GATEWAY: gateway(ONBOARD["mac"]), "k8s.ovn.org/host-cidrs": cidrs})
@@ -184,6 +186,7 @@ FAILURES = {
         "sriov-device-plugin has an init container",
     ),
     "address elsewhere": (lambda w: address_elsewhere(w, "192.0.2.5/32"), "is on another port than ens1f0np0"),
+    "address elsewhere, no routes": (lambda w: address_elsewhere(w, "10.0.0.5/24", routes=None), "reverse-path filter"),
     "address elsewhere, by NMState": (
         lambda w: (address_elsewhere(w, "10.0.0.5/24"), network_state(w, {"name": workers.PORT})),
         "which has none",
