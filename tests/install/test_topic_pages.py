@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
+from tests.cluster.test_add_tenant import rejoin
 from tests.cluster.test_conditions import report
 from tests.cluster.test_spec_hosts import simulated_probes
 from tests.cluster.test_upgrade import infra
@@ -73,6 +74,24 @@ def test_taints_are_turned_on_and_removed_by_hand(stage, topics):
     taints = [{"key": "dpu.openshift.io/unserved", "effect": "NoSchedule"}]
     stage.lab.tenant.admin.patch("v1/Node", "dpu-host-0", {"spec": {"taints": taints}})
     assert "untainted" in page.run_block("taint node")
+
+
+def test_tenant_moves_to_certificates_and_shuts_a_dpu_out(stage, reader, agents):
+    page, admin = Reader(reader.shell, pages=("dpu-credentials.md",)), stage.lab.infra.admin
+    for step in ("helm install dpu-network-operator", "cat > tenant-1", "node dpu-$i"):
+        reader.run_block(step)
+    reader.shell.run(f"dpu-operator add-tenant -f tenant-1.yaml --tenant-kubeconfig {ADMIN} --dpu-credential token")
+    stage.wait_condition("NodesMapped", "True", timeout=120)
+    assert "revokes all of their tokens" in page.run_block("--dpu-credential certificate")
+    stage.wait_condition("TenantCredentialsValid", "True", contains="and no token", timeout=120)
+    assert "token:" not in page.run_block("describe secret")
+    page.run_block("create configmap env-overrides")
+    node = admin.get("v1/Node", DPUS[2])
+    try:
+        assert "no longer lets the DPUs act for dpu-host-2" in page.run_block("--shut-out")
+    finally:
+        rejoin(stage, node)
+    assert page.left == []
 
 
 def hand_over_from_a_file(topics):

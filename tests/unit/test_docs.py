@@ -370,6 +370,7 @@ def test_documented_numbers_match_the_code():
 FOLLOWED_BY = {
     **dict.fromkeys(reader.PAGES, "install/test_docs.py"),
     **dict.fromkeys(("gitops.md", "verify.md", "features.md", "failed-dpus.md"), "install/test_topic_pages.py"),
+    "dpu-credentials.md": "install/test_topic_pages.py",
     "olm-v1.md": "install/test_olm_v1.py",
     "ten-commands.md": "install/test_ten_commands.py",
     "troubleshooting.md": "install/test_docs.py",

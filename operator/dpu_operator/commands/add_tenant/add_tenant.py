@@ -102,7 +102,7 @@ def main(options: SetupOptions) -> int:
             if work.revoke:
                 show(
                     "Earlier tokens of the two accounts stop working within 10 seconds.",
-                    "For what remains valid, see docs/add-tenant.md.",
+                    "For what remains valid, see docs/dpu-credentials.md.",
                 )
         elif not as_json:
             _print_objects(work)
