@@ -24,7 +24,10 @@ from tests.run import BY_FILE, CORES, Phase
 
 STATE = run.RESULTS / "release-check"
 BUILD = (run.BUILD,)
-REAL_OVNKUBE = " ".join(f"tests/ovn/test_{name}.py" for name in ("path", "verify", "primary_network", "ovnkube"))
+REAL_OVNKUBE = " ".join(
+    f"tests/ovn/test_{name}.py"
+    for name in ("path", "verify", "primary_network", "certificates", "other_card", "ovnkube")
+)
 WITHOUT_THEM = " ".join(f"--ignore={path}" for path in REAL_OVNKUBE.split()[:-1])
 
 

@@ -1,7 +1,7 @@
 """How a DPU gets its certificate, and what a stolen one can do, on real API servers.
 
-The start script, the agent's reporter, the operator and the tenant's signer are real. The test approves the request;
-`tests/ovn/test_certificates.py` has the real approver and webhook.
+The start script, the agent's reporter, the operator and the tenant's signer are real.
+`tests/ovn/test_certificates.py` also has the real approver and webhook.
 """
 
 import contextlib
@@ -14,16 +14,17 @@ from dpu_shared import node_certificate, node_report
 from tests.cluster.reporter import reporting
 from tests.cluster.test_add_tenant import ROLE, SPACE, add_tenant, added, bare, map_dpu, rejoin, status_of
 from tests.cluster.test_hosts_consent import create, denial, node
-from tests.cluster.test_tenant_permissions import CSR, GROUP, kubectl, request
+from tests.cluster.test_tenant_permissions import CSR, GROUP, request
 from tests.unit.operator.plan.ovnkube.test_script_identity import IdentityBox
 from tests.unit.operator.plan.ovnkube.test_scripts import stop
 from tests.unit.operator.plan.tenant.identities import decoded
 from tests.unit.operator.plan.worlds import example_tenant
-from tools.lab.cluster.client import Client, annotations_of, name_of
+from tools.lab.cluster.client import Client, annotations_of
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.cluster.pki import Pair
 from tools.lab.lab import DPUS
 from tools.lab.stage import PODS_SECRET, SECRET
+from tools.lab.tenant.approver import approving
 from tools.lab.tenant.credentials import HOSTS
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs.waiting import eventually
@@ -96,16 +97,8 @@ def certificate(added, tmp_path):
         added.wait(lambda: "has not signed" in annotation(node_certificate.ERROR), "the cause of the wait")
         added.process.kill()
         added.process.start()
-
-        def approve():
-            for each in tenant.admin.list(CSR):
-                assert each["spec"]["username"] == f"system:node:{HOST}"
-                stack.callback(tenant.admin.delete, CSR, name_of(each))
-                if not each["status"]:
-                    kubectl(tenant.admin_kubeconfig, "certificate", "approve", name_of(each))
-            return script.poll() == 0
-
-        added.wait(approve, "the certificate")
+        with approving(tenant.admin):
+            added.wait(lambda: script.poll() == 0, "the certificate")
         added.wait(lambda: not annotation(node_certificate.ISSUED), "the agent to clean up")
     pair = (box.certs / "ovnkube-client-current.pem").read_text()
     return Access(tenant.url, tenant.authority.cert, Pair(pair, pair))

@@ -16,6 +16,7 @@ from tools.lab.cluster.client import name_of
 from tools.lab.nodes import network
 from tools.lab.nodes.lab import NodeLab, node_lab
 from tools.lab.stage import CONFIG, config
+from tools.lab.tenant.approver import approving
 from tools.programs.waiting import eventually
 
 SPACE, DPU, HOST = "tenant-1", "dpu-0", "dpu-host-0"
@@ -38,7 +39,7 @@ def opened(folder):
     images = Images.build()
     helm = Helm(folder, folder / "lab/infra/direct.kubeconfig")
     shell = Shell(helm, folder, variables={"NO_PROXY": network.GATEWAY})
-    with node_lab(folder / "lab") as lab:
+    with node_lab(folder / "lab") as lab, approving(lab.tenant.admin):
         yield Site(lab, shell, images)
     rbac_audit.save_requests(lab)
     for data in ("infra/etcd", "tenant/etcd"):

@@ -119,7 +119,7 @@ def bound_roles(objects, account):
     return {
         (obj["kind"], obj["metadata"].get("namespace"), obj["roleRef"]["name"])
         for obj in objects
-        if obj["kind"].endswith("Binding") and obj["subjects"][0]["name"] == account
+        if obj["kind"].endswith("RoleBinding") and obj["subjects"][0]["name"] == account
     }
 
 
@@ -145,7 +145,7 @@ def test_binding_never_changes_its_role(capsys):
     role_by_binding = {}
     for release, switch in itertools.product(("4.13", "4.14", "4.20"), ("on", "off")):
         for obj in printed(capsys, *NODES, "--release", release, "--node-identity", switch):
-            if obj["kind"].endswith("Binding"):
+            if obj["kind"].endswith("RoleBinding"):
                 key = obj["kind"], obj["metadata"].get("namespace"), obj["metadata"]["name"]
                 assert role_by_binding.setdefault(key, obj["roleRef"]["name"]) == obj["roleRef"]["name"]
 
@@ -157,7 +157,7 @@ def test_every_binding_has_its_account_and_role(capsys):
             (o["metadata"]["name"], o["metadata"]["namespace"]) for o in objects if o["kind"] == "ServiceAccount"
         }
         made = {(o["kind"], o["metadata"].get("namespace"), o["metadata"]["name"]) for o in objects}
-        for obj in (o for o in objects if o["kind"].endswith("Binding")):
+        for obj in (o for o in objects if o["kind"].endswith("RoleBinding")):
             (subject,) = obj["subjects"]
             assert (subject["name"], subject["namespace"]) in accounts
             role = obj["roleRef"]["kind"], obj["metadata"].get("namespace"), obj["roleRef"]["name"]

@@ -81,6 +81,13 @@ def test_host_subnet_is_derived_from_neighbour_nodes():
     assert host_variables() == {}
 
 
+@pytest.mark.parametrize(("published", "used"), [('{"ipv4":"192.0.2.31/24"}', "192.0.2.31"), ("[", "10.50.0.31")])
+def test_gateway_follows_the_address_on_the_dpus_port(published, used):
+    host = node("dpu-host-0", "10.50.0.31")
+    host["metadata"]["annotations"]["k8s.ovn.org/primary-dpu-host-addr"] = published
+    assert TenantNetwork(tenant_nodes=(host,)).address_of("dpu-host-0") == used
+
+
 @pytest.mark.parametrize(
     "neighbour",
     [

@@ -94,8 +94,9 @@ def test_wait_quotes_the_tenant(world):
     annotate_dpu(world, "dpu-0", {ERROR: "The tenant has denied it."})
     pods = tuple(pod(f"dpu-{i}", age=60, ready=i > 0) for i in range(3))
     world.infra_changes |= {"pods": pods, "pods_visibility": Visibility.PRESENT}
-    world.converge()
-    world.daemon_set_controller(ready=2)
+    for _ in range(3):  # the rollout for node identity
+        world.converge()
+        world.daemon_set_controller(ready=2)
     found = world.condition("OvnKubeReady")
     assert (found.reason, "The tenant has denied it" in found.message) == ("WaitingForCertificate", True)
 

@@ -194,7 +194,7 @@ def option(args, name):
 
 
 def test_scripts_match_what_the_containers_use():
-    named = {"lib.sh", "chassis.sh", "take-back.sh", "switch.sh"}
+    named = {"lib.sh", "chassis.sh", "take-back.sh", "switch.sh", "certificate.sh"}
     for plan in (planned(), planned(central_tenant(), example_infra(ovnKubeImage="image"))):
         for container in plan.pod["containers"] + plan.pod["initContainers"]:
             commands = [container["command"]]
