@@ -114,6 +114,15 @@ spec:
       - path: maintenance.recreatePods
         displayName: Recreate pods that lose their network with a reboot of their host's DPU
         x-descriptors: *choice
+      - path: maintenance.taintHosts
+        displayName: Keep new pods off a host whose DPU is down
+        x-descriptors: *choice
+      - path: maintenance.evictAfterSeconds
+        displayName: Seconds until such a host's pods are deleted
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:number", "urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: maintenance.maxEvictedHosts
+        displayName: Hosts that may be emptied that way at once
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:number", "urn:alm:descriptor:com.tectonic.ui:advanced"]
       - path: hosts.names
         displayName: Hosts to hand over
         x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:advanced"]

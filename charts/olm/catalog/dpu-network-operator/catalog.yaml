@@ -191,6 +191,30 @@ properties:
           description: recreatePods controls whether pods that lost their network in a reboot of their host's DPU are evicted,
             so that their controllers recreate them. One of Enabled and Disabled; the default is Disabled. The tenant's kubeconfig
             needs the same permissions as for drainHosts.
+        - path: maintenance.taintHosts
+          displayName: Keep new pods off a host whose DPU is down
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          - urn:alm:descriptor:com.tectonic.ui:select:Enabled
+          - urn:alm:descriptor:com.tectonic.ui:select:Disabled
+          description: taintHosts is whether a host gets the taint dpu.openshift.io/unserved:NoSchedule while its DPU does
+            not serve it. One of Enabled and Disabled; if it is omitted, no host is tainted. With it, `dpu-operator add-tenant`
+            and `dpu-operator tenant-rbac` include the permission for this taint.
+        - path: maintenance.evictAfterSeconds
+          displayName: Seconds until such a host's pods are deleted
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:number
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: evictAfterSeconds is how long a host must have had that taint before it also gets the effect NoExecute,
+            which deletes its pods regardless of PodDisruptionBudgets. From 120 to 86400. If it is omitted, pods stay on the
+            host.
+        - path: maintenance.maxEvictedHosts
+          displayName: Hosts that may be emptied that way at once
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:number
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: maxEvictedHosts is how many hosts may have the effect NoExecute at once, from 1 to 1000. If it is omitted,
+            one may.
         - path: hosts.names
           displayName: Hosts to hand over
           x-descriptors:

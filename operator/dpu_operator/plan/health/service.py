@@ -4,6 +4,7 @@ from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, 
 from dpu_operator.model.fields import is_ready, text_at
 from dpu_operator.model.health import Service
 from dpu_operator.model.kinds import Obj
+from dpu_operator.plan.health.hosts import sibling_dpus
 from dpu_operator.plan.maintenance.pods import is_terminating
 from dpu_operator.plan.pods import underlay
 from dpu_operator.plan.reports import is_recent
@@ -21,7 +22,8 @@ def evaluate(infra: InfraCluster, tenant: TenantCluster, host: str, dpu: Obj, po
     if not is_ready(dpu):
         if leases.is_renewed(host):
             return Service.SERVED
-        return Service.SILENT if are_leases_known else Service.UNKNOWN
+        may_have_another_dpu = not dpu and sibling_dpus(infra, tenant)
+        return Service.SILENT if are_leases_known and not may_have_another_dpu else Service.UNKNOWN
     report = underlay.report_of(dpu)
     if report and (report.cuts_host_off or lost_tenant(tenant, host, dpu)):
         return Service.CUT_OFF if is_recent(dpu, infra.now) else Service.UNKNOWN

@@ -47,6 +47,9 @@ CONNECTED_FOR = dt.timedelta(seconds=90)
 DPUs need that time to renew their Leases, and their agents to report again."""
 EVICTION_INTERVAL = dt.timedelta(seconds=10)
 """Between two hosts, like the default of Kubernetes' --node-eviction-rate."""
+_PLANNED = "its DPU is being updated or restarted"
+_NOT_STARTED = dt.datetime.max.replace(tzinfo=dt.UTC)
+"""Stands for a taint without `timeAdded`. The delay before an eviction begins when it gets one."""
 
 Effects = Mapping[str, dt.datetime]
 """When each effect of the taint was added."""
@@ -63,7 +66,7 @@ class TaintedHost:
     due: dt.datetime | None = None
     """When time alone changes `wanted`."""
     spared: str = ""
-    """Why its pods are not evicted although the delay is over, as a clause."""
+    """Why its pods are not evicted after the delay, as a clause."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +105,8 @@ class _Rules:
         self._unserved = sum(record.service in UNSERVED for record in in_use.values())
         self._total = len(in_use) + infra.at_rest.total
         self._most_fail = 2 * self._unserved > self._total
+        silent = sum(record.service is Service.SILENT for record in in_use.values())
+        self._most_are_silent = silent > 1 and 2 * silent > self._total
         self._observes_from = tenant.link.since + CONNECTED_FOR if tenant.link.since else infra.now
         daemon_set = infra.live.get(daemon_set_ref(infra.namespace), {})
         self._on_trial = serving.on_trial(daemon_set, infra.pods, waiting.current_pods(daemon_set, infra.pods))
@@ -109,7 +114,7 @@ class _Rules:
     def decide(self, node: Obj, record: Health | None) -> TaintedHost:
         """Return a host's taints, without a new eviction."""
         # If most DPUs fall silent together, it is more likely that infra has lost them than that they are down.
-        if record is None or (record.service is Service.SILENT and self._most_fail and self._unserved > 1):
+        if record is None or (record.service is Service.SILENT and self._most_are_silent):
             return TaintedHost(node, record, {})
         kept = dict(effects(node, self._now))
         if self._settings.evict_after is None or self._most_fail:
@@ -139,6 +144,10 @@ class _Rules:
             if not (delay and record and record.service in UNSERVED and list(host.wanted) == [NO_SCHEDULE]):
                 yield host
                 continue
+            # Otherwise the end of an update or an outage would evict a host that needs only seconds more.
+            if postponed := self._why_postponed(host.node, record):
+                yield replace(host, wanted={NO_SCHEDULE: _NOT_STARTED}, spared=postponed)
+                continue
             due = max(
                 host.wanted[NO_SCHEDULE] + delay, self._observes_from, *(at + EVICTION_INTERVAL for at in evicted)
             )
@@ -150,22 +159,26 @@ class _Rules:
                 evicted.append(self._now)
                 yield replace(host, wanted={**host.wanted, NO_EXECUTE: self._now})
 
+    def _why_postponed(self, node: Obj, record: Health) -> str:
+        if self._most_fail:
+            return f"{self._unserved} of {self._total} hosts are not served, which is more than half"
+        dpu = indexed(self._infra.nodes).named(record.dpu)
+        if dpu is None:
+            return "no DPU of this resource is mapped to it"
+        is_planned = is_held(node) or dig(dpu, "spec", "unschedulable") or pool_state.is_updating(dpu)
+        return _PLANNED if is_planned else ""
+
     def _why_spared(self, node: Obj, record: Health, evicted: int) -> str:
         reasons = {
-            f"{self._unserved} of {self._total} hosts are not served, which is more than half": self._most_fail,
             "its DPU is silent, and no Lease shows that it is down": record.service is Service.SILENT,
             "its Node is not Ready, which Kubernetes handles itself": not is_ready(node),
-            "its DPU is being updated or restarted": is_held(node) or self._is_planned(record),
+            _PLANNED: self._gets_new_pod(record),
             "spec.maintenance.maxEvictedHosts is reached": evicted >= self._settings.max_evicted_hosts,
         }
         return next((reason for reason, applies in reasons.items() if applies), "")
 
-    def _is_planned(self, record: Health) -> bool:
+    def _gets_new_pod(self, record: Health) -> bool:
         dpu, pod = indexed(self._infra.nodes).named(record.dpu), self._pods.get(record.dpu)
-        if dpu is None:
-            return False
-        if dig(dpu, "spec", "unschedulable") or pool_state.is_updating(dpu):
-            return True
         is_replaced = pod is None or is_terminating(pod) or name_of(pod) in self._on_trial
         return is_ready(dpu) and (is_replaced or self._starting_until(record) is not None)
 
@@ -189,7 +202,7 @@ def effects(node: Obj, now: dt.datetime) -> Effects:
 def steps(infra: InfraCluster, taints: Taints) -> Iterator[Patch]:
     for host in taints.hosts:
         # A time that is not valid would never pass, so it is written again.
-        before, owner = effects(host.node, dt.datetime.max.replace(tzinfo=dt.UTC)), infra.owner * bool(host.wanted)
+        before, owner = effects(host.node, _NOT_STARTED), infra.owner * bool(host.wanted)
         if (before, tainted_by(host.node)) == (host.wanted, owner):
             continue
         reason, why = _describe(host, before)
@@ -225,7 +238,8 @@ def patch_body(node: Obj, wanted: Effects, owner: str) -> Obj:
     """Return a merge patch. It replaces all taints, so it must fail if the Node has changed since it was observed."""
     others = [taint for taint in list_at(node, "spec", "taints") if dig(taint, "key") != UNSERVED_TAINT]
     ours = [
-        {"key": UNSERVED_TAINT, "effect": effect, "timeAdded": f"{time.astimezone(dt.UTC):%Y-%m-%dT%H:%M:%SZ}"}
+        {"key": UNSERVED_TAINT, "effect": effect}
+        | ({} if time == _NOT_STARTED else {"timeAdded": f"{time.astimezone(dt.UTC):%FT%TZ}"})
         for effect, time in wanted.items()
     ]
     version = text_at(node, "metadata", "resourceVersion")

@@ -173,6 +173,7 @@ SPARED = {
     "a cordoned DPU": (lambda s: s.sim.dpu(0, CORDON), "updated or restarted"),
     "an update of the DPU": (lambda s: s.sim.dpu(0, note(mco_rules.STATE, "Working")), "updated or restarted"),
     "a host that is down": (lambda s: s.sim.host(0, s.turned("Unknown")), "Kubernetes handles"),
+    "no DPU": (lambda s: s.sim.nodes.pop("dpu-0"), "no DPU of this resource"),
     "most hosts": (lambda s: s.lapsed.update({1, 2, 3}), "4 of 6 hosts are not served"),
 }
 
@@ -185,6 +186,39 @@ def test_pods_are_spared(case):
     site.run(DELAY + 60)
     assert (site.effects(), site.evicted()) == (CLOSED, [])
     assert SPARED[case][1] in site.condition().message
+
+
+@pytest.mark.parametrize("case", ["a cordoned DPU", "most hosts"])
+def test_delay_begins_when_the_update_or_outage_ends(case):
+    site = Site()
+    site.lapsed.add(0)
+    SPARED[case][0](site)
+    site.run(DELAY + 60)
+    assert site.writes == len(site.lapsed)
+    site.lapsed = {0}
+    site.sim.dpu(0, {"spec": {"unschedulable": None}})
+    site.run(DELAY - 1)
+    assert site.effects() == CLOSED
+    site.run(1)
+    assert site.effects() == EVICTED
+
+
+def test_restart_of_another_dpu_keeps_a_silent_ones_host_closed():
+    site = Site(3, has_leases=False)
+    site.sim.dpu(1, site.turned("Unknown"))
+    site.restart_pod("False")
+    site.run(0)
+    assert site.effects(1) == CLOSED
+
+
+@pytest.mark.parametrize(("mapped", "expected"), [(0, CLOSED), (1, NONE)])
+def test_host_that_another_resource_may_serve_stays_open(mapped, expected):
+    site = Site(has_leases=False)
+    other = {"metadata": {"name": "cluster", "namespace": "other", "uid": "other"}, "spec": {"poolName": "other"}}
+    site.sim.in_infra(others=(other | {"status": {"dpus": {"mapped": mapped}}},))
+    del site.sim.nodes["dpu-0"], site.sim.nodes["dpu-1"]
+    site.run(0)
+    assert site.effects() == expected
 
 
 def test_new_pod_that_never_serves_is_a_fault():
