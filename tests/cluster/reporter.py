@@ -15,7 +15,7 @@ def reporting(infra, dpu, root):
     kubeconfig = root / "var/lib/kubelet/kubeconfig"
     kubeconfig.parent.mkdir(parents=True, exist_ok=True)
     kubeconfig.write_text(infra.access(f"system:node:{dpu}", ("system:nodes",)).kubeconfig())
-    reporter = NodeReporter(root, pacing=WriteIntervals(heartbeat=5, spacing=0.5, request_check=0.5))
+    reporter = NodeReporter(root, pacing=WriteIntervals(heartbeat=5, spacing=0.5, poll=0.5))
     report, stopped = node_report.parse(annotations_of(infra.admin.get("v1/Node", dpu))), threading.Event()
 
     async def run():

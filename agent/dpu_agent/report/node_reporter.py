@@ -48,8 +48,8 @@ class WriteIntervals:
     """The interval between writes of an unchanged report."""
     spacing: float = 5.0
     """The minimum interval between writes, however often the report changes."""
-    request_check: float = 5.0
-    """The interval between checks for a certificate request of ovnkube."""
+    poll: float = 5.0
+    """The interval between checks for a certificate request, and for a lost or regained tenant."""
     first_delay: float = 1.0
     """The maximum delay before the first retry. It doubles with each further failure."""
     longest_delay: float = 60.0
@@ -129,6 +129,7 @@ class NodeReporter:
         self._root = root
         self._kubeconfig = kubeconfig
         self._tenant = tenant
+        self._reported_lost = False
         self._relay = CertificateRelay(root)
         self._timeout = timeout
         self._pace = WriteSchedule(pacing or WriteIntervals())
@@ -226,12 +227,16 @@ class NodeReporter:
                 if self._newest is None:
                     self._wake.wait()
                     continue
-                changed = self._newest[0] != self._on_node or self._relay.is_due()
-                wait = self._pace.due(changed=changed) - time.monotonic()
+                has_news = self._is_tenant_lost() != self._reported_lost or self._relay.is_due()
+                wait = self._pace.due(changed=self._newest[0] != self._on_node or has_news) - time.monotonic()
                 if wait <= 0:
                     return self._newest
-                self._wake.wait(min(wait, self._pace.pacing.request_check))
+                self._wake.wait(min(wait, self._pace.pacing.poll))
         return None
+
+    def _is_tenant_lost(self) -> bool:
+        api = self._tenant.newest if self._tenant else None
+        return bool(api and api.problem)
 
     def _write(self, patcher: NodePatcher, report: NodeReport, observed_at: float) -> Mapping[str, Any]:
         credentials = kubelet.read(self._root, self._kubeconfig)
@@ -242,6 +247,7 @@ class NodeReporter:
         age = dt.timedelta(seconds=time.monotonic() - observed_at)
         report = dataclasses.replace(report, time=dt.datetime.now(dt.UTC) - age, boot_time=self._boot_time())
         annotations = patcher.send(credentials, report.to_annotations() | self._relay.annotations())
+        self._reported_lost = bool(api and api.problem)
         self._relay.receive(annotations)
         return annotations
 

@@ -19,7 +19,8 @@ from hypothesis import strategies as st
 from dpu_agent.report.kubelet import KubeletError
 from dpu_agent.report.node_patch import NodePatcher, PatchError
 from dpu_agent.report.node_reporter import DRAINED_TTL, MESSAGE_LIMIT, NodeReporter, WriteIntervals, WriteSchedule
-from dpu_shared.node_report import HOST_DRAINED, NodeReport, State
+from dpu_agent.report.tenant_api import TenantApi, TenantApiWatch
+from dpu_shared.node_report import HOST_DRAINED, TENANT_API, NodeReport, State
 from tests.unit.cards import card
 from tools.programs.waiting import until
 
@@ -385,3 +386,17 @@ def test_reporting_imports_no_machine_or_kubernetes_library():
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
     loaded = set(done.stdout.split())
     assert loaded & {"pyroute2", "ovs", "pyudev", "kubernetes", "fastapi", "uvicorn", "pydantic"} == set()
+
+
+async def test_lost_tenant_is_reported_before_the_heartbeat(sent, tmp_path):
+    tenant = TenantApiWatch(tmp_path)
+    reporter = NodeReporter(tmp_path, tenant=tenant, pacing=WriteIntervals(spacing=0, heartbeat=HOUR, poll=0.01))
+    reporter.submit(READY)
+    task = asyncio.create_task(reporter.run())
+    await until(lambda: sent)
+    tenant.newest = TenantApi("It timed out.")
+    await until(lambda: len(sent) == 2)
+    tenant.newest = TenantApi()
+    await until(lambda: len(sent) == 3)
+    await ended(task)
+    assert [each[TENANT_API] for each in sent] == ["", "It timed out.", "ok"]
