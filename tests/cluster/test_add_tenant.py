@@ -245,10 +245,12 @@ def test_stolen_dpu_is_shut_out(added, add_tenant):
     with contextlib.closing(Client(thief)) as client:
         watch = client.watch("v1/Secret", SPACE, fields="metadata.name=ovnkube-node-bootstrap")
         assert next(watch)["type"] == "ADDED"
+        client.patch("v1/Node", DPUS[2], {"metadata": {"finalizers": ["example.com/keep"]}})
     try:
         for _ in range(2):  # as after an interruption
             assert add_tenant("--shut-out", DPUS[2])[0] == 0
             assert (admitted(added), status_of(thief, secret)) == (list(HOSTS[:2]), 403)
+            assert infra.admin.find("v1/Node", DPUS[2]) is None
         added.wait(lambda: statuses(old) == {401}, "the end of the API server's token cache")
         assert statuses(tokens(added)) == {200}
         added.wait_condition("TenantCredentialsValid", "True", namespace=SPACE)

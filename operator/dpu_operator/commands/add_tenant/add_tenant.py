@@ -254,7 +254,7 @@ async def _write(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) 
 
 
 async def _shut_out(infra: Access, namespace: str, dpus: Iterable[str]) -> None:
-    with user_errors(infra, "delete nodes and pods"):
+    with user_errors(infra, "delete and patch nodes and pods"):
         async with Cluster(infra) as client:
             for dpu in dpus:
                 await revocation.shut_out(client, namespace, dpu)

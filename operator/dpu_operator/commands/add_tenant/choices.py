@@ -105,6 +105,7 @@ def warnings(choice: DpuChoice, infra: InfraCluster, *, node_identity: bool) -> 
         )
     if choice.replaces_pods and not node_identity:
         yield (
-            "A host starts no new pods until the rollout reaches its DPU. To replace all pods at once, run "
+            "A host starts no new pods until the rollout reaches its DPU, and a tenant's upgrade or a fault can hold "
+            "it back: see the condition OvnKubeReady. To replace all pods at once, run "
             f"`kubectl delete pods -n {quoted(infra.namespace)} -l app=ovnkube-node` when it has begun."
         )

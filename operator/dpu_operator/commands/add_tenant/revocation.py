@@ -43,9 +43,12 @@ def hosts_of(dpus: Collection[str], infra: InfraCluster) -> set[str]:
     for name in map(name_of, infra.nodes):
         if name in dpus and name not in members:
             raise UserError(f"{name} is not a DPU of {infra.owner}.", "Use a name from `dpu-operator status`.")
+    return {host for dpu, host in _hosts(infra).items() if dpu in dpus}
+
+
+def _hosts(infra: InfraCluster) -> dict[str, str]:
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
-    hosts = {dpu: each.tenant_node for dpu, each in current.items()} | bindings(infra)
-    return {hosts[dpu] for dpu in dpus if dpu in hosts}
+    return {dpu: each.tenant_node for dpu, each in current.items()} | bindings(infra)
 
 
 def deny_renewals(
@@ -86,7 +89,7 @@ def warnings(dpus: Collection[str], infra: InfraCluster) -> Iterator[str]:
     """Yield the reasons why a DPU might keep its access."""
     for name in sorted(set(dpus) - set(map(name_of, infra.nodes))):
         yield f"The infra cluster has no Node {name}. Check the name, unless the Node has been deleted already."
-    for name in (name for name in dpus if not hosts_of([name], infra)):
+    for name in sorted(set(dpus) - _hosts(infra).keys()):
         yield f"{name} serves no host now. If it had one that is still admitted, name that with --remove-host."
     selector = map_at(infra.pool.object, "spec", "nodeSelector")
     required = [each for each in list_at(selector, "matchExpressions") if text_at(each, "operator") in ("In", "Exists")]
@@ -100,12 +103,17 @@ def warnings(dpus: Collection[str], infra: InfraCluster) -> Iterator[str]:
 
 async def shut_out(infra: Cluster, namespace: str, dpu: str) -> None:
     """Delete a DPU's Node and its pods in the namespace. A kubelet may read the Secrets of all of its pods."""
-    with _unless_gone():
-        await infra.delete(Ref(NODE, None, dpu))
+    await _delete(infra, Ref(NODE, None, dpu))
     pods, _ = await infra.list(POD, namespace, on_node=dpu)
     for pod in pods:
-        with _unless_gone():
-            await infra.delete(ref_of(pod), at_once=True)
+        await _delete(infra, ref_of(pod))
+
+
+async def _delete(infra: Cluster, ref: Ref) -> None:
+    """Delete an object despite its finalizers. A kubelet can add one, but not once the deletion has begun."""
+    with _unless_gone():
+        await infra.delete(ref, at_once=True)
+        await infra.merge_patch(ref, {"metadata": {"finalizers": None}})
 
 
 async def delete_accounts(tenant: Cluster) -> None:

@@ -199,7 +199,7 @@ def node_env(
     live = infra.live.get(node_env_ref(infra.namespace))
     data |= _own_network_signals(mapping, around, live)
     if binds:
-        for dpu, host in (bindings(infra) | mapping.tenant_nodes).items():
+        for dpu, host in (bindings(infra) | _reserved(infra, mapping, around) | mapping.tenant_nodes).items():
             data[dpu] = f"{data.get(dpu, '')}# bound to {host}\n"
     if data:
         # Reuse the live dict if it is equal, so that each partial plan can compare it by identity, not key by key.
@@ -207,6 +207,13 @@ def node_env(
         found.config_map["data"] = there if list(there.items()) == list(data.items()) else data
     found.config_map = stamp(found.config_map)
     return found
+
+
+def _reserved(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork) -> dict[str, str]:
+    """Return the hosts that env-overrides has for DPUs that serve none, so that they are bound before a hand-over."""
+    overrides, known = infra.env_overrides.object, set(map(name_of, around.tenant_nodes))
+    named = {dpu: override_variables(overrides, dpu).get(TENANT_NODE_VARIABLE, "") for dpu in mapping.problems}
+    return {dpu: host for dpu, host in named.items() if host in known}
 
 
 def _own_network_signals(mapping: NodeMapping, around: TenantNetwork, live: Obj | None) -> dict[str, str]:

@@ -45,6 +45,8 @@ def orders(
     for node in (node for node in members if _annotation(node, REQUEST)):
         dpu, request = name_of(node), _annotation(node, REQUEST)
         host = bound_host(variables, dpu)
+        if any(host in hosts for hosts in infra.claimed_by_others.values()):
+            continue  # either claim may be forged
         if host == mapping.tenant_nodes.get(dpu) and not is_issued(_annotation(node, ISSUED), request, infra.now):
             yield CertificateOrder(dpu, host, request, _annotation(node, ERROR))
 
@@ -107,7 +109,7 @@ def describe_wait(node: Obj | None) -> Problem | None:
     elif _annotation(node, ISSUED):
         hint = "One has been issued. If this persists, check the DPU's clock and the log of dpu-agent"
     else:
-        hint = "If this persists, see the condition TenantCredentialsValid and the operator's log"
+        hint = "If this persists, see the resource's other conditions and the operator's log"
     return Problem(Reason.WAITING_FOR_CERTIFICATE, "its ovnkube waits for a certificate", hint)
 
 

@@ -82,8 +82,9 @@ def test_only_a_valid_certificate_ends_the_order(world, case):
         lambda world: world.link(LinkState.DOWN),
         lambda world: world.infra_changes.update(node_credential_unverified=True),
         lambda world: world.server.remove(config_map("ovnkube-node-env")),
+        lambda world: world.infra_changes.update(claimed_by_others={"other/cluster": frozenset({"dpu-host-0"})}),
     ],
-    ids=["tenant is down", "token may be another cluster's", "binding is not stored"],
+    ids=["tenant is down", "token may be another cluster's", "binding is not stored", "another resource has the host"],
 )
 def test_order_waits(world, change):
     change(world)
@@ -147,3 +148,12 @@ def test_new_card_gets_the_host_when_the_old_node_is_deleted(world):
     world.server.remove(old)
     world.converge()
     assert ordered(world) == [("dpu-9", "dpu-host-0")]
+
+
+def test_env_overrides_binds_a_dpu_before_its_hand_over():
+    world = world_with("token")
+    world.server.put(foreign("ConfigMap", "env-overrides", data={"dpu-0": "TENANT_K8S_NODE=worker-0"}))
+    claim(world, "dpu-0", None)
+    annotate_secret(world, {CREDENTIAL_ANNOTATION: "certificate"})
+    annotate_dpu(world, "dpu-0", {REQUEST: OWN, TENANT_NODE_ANNOTATION: "dpu-host-0"})
+    assert (ordered(world), bindings(world.infra())["dpu-0"]) == ([], "worker-0")
