@@ -214,7 +214,7 @@ class _Evaluator:
         unused = self._hosts.awaits_hand_over(dpu) or self._hosts.transition(host)
         leases = self._tenant.leases
         # Without a Lease, only the agent shows this. If the pod is unready, its own fact has the cause.
-        relies_on_agent = not unused and is_ready(self._pods.get(dpu)) and is_recent(node, self._infra.now)
+        relies_on_agent = not unused and is_ready(self._pods.get(dpu, {})) and is_recent(node, self._infra.now)
         if relies_on_agent and (lost := service.lost_tenant(self._tenant, host, node)):
             message = f"The pod on {dpu} is ready, but {lost[0]}, so new pods on its host get no network."
             return Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.DPU_CANNOT_REACH_TENANT, f"{lost[1]}.")

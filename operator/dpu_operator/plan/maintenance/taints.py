@@ -180,7 +180,7 @@ class _Rules:
     def _gets_new_pod(self, record: Health) -> bool:
         dpu, pod = indexed(self._infra.nodes).named(record.dpu), self._pods.get(record.dpu)
         is_replaced = pod is None or is_terminating(pod) or name_of(pod) in self._on_trial
-        return is_ready(dpu) and (is_replaced or self._starting_until(record) is not None)
+        return is_ready(dpu or {}) and (is_replaced or self._starting_until(record) is not None)
 
     def _starting_until(self, record: Health) -> dt.datetime | None:
         """Return the end of the grace period of a DPU's new pod, or None if that has passed."""
