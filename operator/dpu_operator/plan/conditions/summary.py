@@ -68,7 +68,10 @@ def standard(conditions: Sequence[Condition]) -> tuple[Condition, ...]:
     kstatus, which Flux uses, reports a failure for the first, waits for the second, and otherwise considers the
     resource current (`checkGenericProperties` in cli-utils' pkg/kstatus/status/generic.go).
     """
-    if stuck := [c for c in conditions if c.type == "Degraded" and is_failing(c) and c.reason not in WARNINGS]:
+    # A machine that joins as a host has no network until the rollout gives it one. That has its own timeout.
+    is_moving = any(each.reason in (Reason.HANDING_OVER, Reason.TAKING_BACK) for each in conditions)
+    expected = (*WARNINGS, Reason.HAND_OVER_INCOMPLETE) if is_moving else WARNINGS
+    if stuck := [c for c in conditions if c.type == "Degraded" and is_failing(c) and c.reason not in expected]:
         return (dataclasses.replace(stuck[0], type=STALLED),)
     parts = (each for each in conditions if each.type not in TYPES and each.status is not good_status(each.type))
     awaited = sorted(filter(_is_awaited, parts), key=lambda each: each.type != "HostsRolledOut")
