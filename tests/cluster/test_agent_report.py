@@ -255,6 +255,7 @@ async def test_report_from_previous_boot_is_replaced(infra, files):
         node_report.CLOCK_OFFSET: "",
         node_report.WAITS_FOR: "",
         node_report.SERVES: "",
+        node_report.CUTS_HOST_OFF: "",
     }
     at = dt.datetime.fromisoformat(found[node_report.TIME])
     assert began <= at <= dt.datetime.now(dt.UTC)

@@ -215,8 +215,8 @@ def test_checklist_reports_gaps_with_fixes(stage, tmp_path, capsys):
     assert (code, err) == (0, ""), out
     assert {line.split()[0] for line in out.splitlines()} == {"ok"}, out
     assert cli.main([*argv, "--upgrade-to", "4.19.1", "-o", "json"]) == 3
-    *_, way, image, hosts = json.loads(capsys.readouterr().out)["checks"]
-    assert (way["name"], way["state"], image["name"], hosts["name"]) == (
+    *_, way, image, hosts, functions = json.loads(capsys.readouterr().out)["checks"]
+    assert (way["name"], way["state"], image["name"], hosts["name"], functions["name"]) == (
         "upgrade",
         "missing",
         "next image",

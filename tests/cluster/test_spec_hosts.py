@@ -95,7 +95,7 @@ class Site:
         return [each for each in events if "reviews" not in each["requestURI"] and each["stage"] == "ResponseComplete"]
 
     def writes(self):
-        return sum(each["verb"] in WRITES for each in self.requests())
+        return sum(each["verb"] in WRITES and "dryRun" not in each["requestURI"] for each in self.requests())
 
     def command(self, *words):
         infra, tenant = self.lab.infra.admin_kubeconfig, self.lab.tenant.admin_kubeconfig

@@ -162,6 +162,7 @@ def test_upgrade_check_passes_once_infra_is_ahead(stage, tenant, tmp_path, capsy
     assert "upgrade infra first" in lines["next image"]["message"]
     infra(stage, "4.21.0")
     code, lines = checked()
+    assert lines.pop("functions")["state"] == "unknown", "these simulated DPUs report no card"
     assert (code, {line["state"] for line in lines.values()}) == (0, {"ok"}), lines
     assert infra_image("4.21.0") in lines["next image"]["message"]
 

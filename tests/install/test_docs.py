@@ -234,6 +234,7 @@ def drain_hosts(stage, reader):
     reader.run_block('"recreatePods":"Enabled"')
     stage.wait_condition("HostPodsConnected", "True")
     assert pods_on(stage, HOSTS[1]) == []
+    assert "No resources found" in reader.run_block("status.phase=Failed")
 
 
 def run_troubleshooting_commands(stage, reader):

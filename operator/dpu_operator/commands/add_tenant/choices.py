@@ -74,7 +74,7 @@ def choose_for_dpus(options: SetupOptions, infra: InfraCluster, *, node_identity
     """Return certificates for a new tenant with node identity, and otherwise what the DPUs have now.
 
     Raises:
-        UserError: the options ask for certificates, but the tenant signs none.
+        UserError: the options request certificates, but the tenant signs none.
 
     """
     if options.dpu_credential == bootstrap.CERTIFICATE and not node_identity:

@@ -18,10 +18,10 @@ It defines two ServiceAccounts with minimal permissions in namespace dpu-network
 - dpu-operator, for spec.kubeConfigFile. It watches nodes and the named objects that the DPUs need. It may request
   tokens for these two accounts, writes nothing else, and cannot read Secret ovn-ca. If the file enables
   spec.maintenance.taintHosts, it may also set that taint.
-- dpu-ovnkube, for spec.nodeKubeConfigFile, which every DPU receives. If the tenant uses node identity (the default
-  since 4.14), it may only impersonate the kubelet of each mapped tenant node, to request that node's certificate.
-  Print and apply it again after adding a host with a DPU. Without node identity, it is bound to the tenant's own
-  role for ovnkube on nodes.
+- dpu-ovnkube, for spec.nodeKubeConfigFile. If the tenant uses node identity (the default since 4.14), it may only
+  impersonate the kubelet of each mapped tenant node, to request that node's certificate, which an admission policy
+  limits. Print and apply it again after adding a host with a DPU. Without node identity, it is bound to the tenant's
+  own role for ovnkube on nodes.
 
 The tenant nodes come from --node. --infra-kubeconfig adds the hosts that are handed over or in env-overrides, and warns
 about those that only a DPU claims. The release comes from --release or the resource's status; without either, 4.20 or

@@ -48,7 +48,7 @@ def is_used(config: Obj) -> bool:
 
 
 def may_have_taints(config: Obj) -> bool:
-    """Return whether a host had a taint of this resource when the operator could last tell."""
+    """Return whether a host had a taint of this resource when the operator last read the Nodes."""
     return text_at(condition_of(config, TYPE), "reason") in (Reason.HOST_TAINTED, Reason.TAINT_REFUSED)
 
 
