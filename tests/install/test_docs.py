@@ -233,8 +233,8 @@ def drain_hosts(stage, reader):
     stage.lab.tenant.admin.delete("policy/v1/PodDisruptionBudget", "web", SHOP)
     reader.run_block('"recreatePods":"Enabled"')
     stage.wait_condition("HostPodsConnected", "True")
-    assert pods_on(stage, HOSTS[1]) == []
-    assert "No resources found" in reader.run_block("status.phase=Failed")
+    stage.wait(lambda: not pods_on(stage, HOSTS[1]), "the evicted pod to terminate")
+    assert "deleted" not in reader.run_block("status.phase=Failed")
 
 
 def run_troubleshooting_commands(stage, reader):

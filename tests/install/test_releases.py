@@ -16,6 +16,7 @@ from tools.lab.cluster.client import name_of
 from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS, POOL
 from tools.lab.tenant.credentials import HOSTS
+from tools.programs import binaries
 
 __all__ = ["reader"]
 
@@ -29,6 +30,7 @@ OURS = ("dpu-network-operator", "dpu.openshift.io", "dpu-operator", "dpu-ovnkube
 @pytest.fixture
 def site(tmp_path_factory):
     """Earlier releases have other roles, so their requests prove nothing about today's."""
+    binaries.require_newest_kubernetes()  # a tenant of release 4.23 has MutatingAdmissionPolicies
     with openshift_site(tmp_path_factory.mktemp("site"), audited=False) as made:
         yield made
 

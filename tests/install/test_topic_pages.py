@@ -54,7 +54,6 @@ def test_commands_of_the_topic_pages_work(stage, topics):
     assert topics.left == []
 
 
-@pytest.mark.newest_kubernetes
 def test_hosts_are_prepared_for_primary_networks(stage, topics):
     network = NetworkOperator(stage.lab.tenant.admin)
     infra(stage, "4.23.0")
