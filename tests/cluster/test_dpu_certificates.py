@@ -117,6 +117,9 @@ def test_stolen_dpu_is_limited_to_its_host_and_shut_out(added, add_tenant, certi
         assert "forbidden" in denial(thief, node(HOSTS[0], spec={"unschedulable": True}))
         assert "forbidden" in denial(in_infra, node(DPUS[0], annotations={node_certificate.REQUEST: "mine"}))
         assert "forbidden" in denial(in_infra, ("DELETE", "v1/Node", DPU, None, None))
+        # SECURITY.md recommends a role in selectors, because the DPU label does not bind a kubelet.
+        assert denial(in_infra, node(DPU, labels={"network.operator.openshift.io/dpu": None})) == ""
+        assert "forbidden" in denial(in_infra, node(DPU, labels={"node-role.kubernetes.io/control-plane": ""}))
         try:
             map_dpu(added, DPU, HOSTS[0])
             added.wait_condition("NodesMapped", "False", reason="TenantNodeBound", namespace=SPACE)
