@@ -19,7 +19,7 @@ from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.kinds import NODE, OVN_KUBE_CONFIG, SRIOV_NODE_STATE
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
-from dpu_operator.observe.watches import dpu_permissions, drain_permissions, resource_watches, starting_pods
+from dpu_operator.observe.watches import dpu_permissions, resource_watches, starting_pods
 from tests.unit.operator.hostile_kubeconfigs import b64, good, written
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import AGENT, EXAMPLES, NAMESPACE, NOW, TREE, example_config, example_infra
@@ -227,8 +227,7 @@ async def opened(monkeypatch, *, tenant=(), options=None, **pauses):
     infra = ApiServer([*example_infra(), kubeconfig_secret(kubeconfig())])
     tenant_server = ApiServer(list(tenant) or tenant_objects(), host="api.tenant.example:6443")
     stage = Stage(infra, tenant_server, monkeypatch, **options or {})
-    for room in (dpu_permissions, drain_permissions):
-        monkeypatch.setattr(room, "Cluster", no_review_client)
+    monkeypatch.setattr(dpu_permissions, "Cluster", no_review_client)
     monkeypatch.setattr(starting_pods, "Cluster", lambda to, **_: contextlib.nullcontext(stage.tenants[to.server]))
     try:
         yield stage

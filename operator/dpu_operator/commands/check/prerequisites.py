@@ -144,13 +144,13 @@ async def _tenant(
         async with Cluster(access) as cluster:
             seen = await snapshot.tenant_cluster(cluster, namespace=namespace, card_macs=by_mac)
             seen = await networks.with_networks(cluster, seen)
-        tenant = verified(seen, infra)
-        infra = await _with_permissions(infra, tenant, of_dpus or Reading(tenant.credential, access))
-        wanted = bool(prerequisites.drain_lines(infra, DrainPermissions()))
-        drains = prerequisites.drain_lines(infra, await drain_permissions.read(access)) if wanted else []
-        if prerequisites.taint_lines(infra, TaintPermission()):
-            label = text_at(dpu_host_label(tenant), "key")
-            drains += prerequisites.taint_lines(infra, await drain_permissions.try_taint(access, label))
+            tenant = verified(seen, infra)
+            infra = await _with_permissions(infra, tenant, of_dpus or Reading(tenant.credential, access))
+            wanted = bool(prerequisites.drain_lines(infra, DrainPermissions()))
+            drains = prerequisites.drain_lines(infra, await drain_permissions.read(cluster)) if wanted else []
+            if prerequisites.taint_lines(infra, TaintPermission()):
+                label = text_at(dpu_host_label(tenant), "key")
+                drains += prerequisites.taint_lines(infra, await drain_permissions.try_taint(cluster, label))
     except UserError as error:
         return [tenant_line("kubeconfig", CheckResult.MISSING, f"{error.message} {error.hint}"), *rest]
     except ClusterError as error:

@@ -40,8 +40,8 @@ def has_same_endpoint(one: Access, other: Access) -> bool:
     return (one.server, one.ca_pem, one.proxy_url) == (other.server, other.ca_pem, other.proxy_url)
 
 
-async def compare(of_dpus: Access, tenant: tuple[Access, str]) -> Comparison:
-    """Compare the DPUs' kubeconfig with the tenant, which is given by the operator's access and by its ID.
+async def compare(of_dpus: Access, tenant: tuple[Cluster, str]) -> Comparison:
+    """Compare the DPUs' kubeconfig with the tenant, which is given by the operator's client and by its ID.
 
     Raises:
         ClusterError: the operator's own kubeconfig does not work.
@@ -57,13 +57,12 @@ async def compare(of_dpus: Access, tenant: tuple[Access, str]) -> Comparison:
     return Comparison(done=True)
 
 
-async def _signing_keys(access: Access) -> frozenset[str]:
-    async with Cluster(access, budget=TenantBudget()) as cluster:
-        try:
-            return await cluster.signing_keys()
-        except ApiError as error:
-            if error.status not in (403, 404):
-                raise
+async def _signing_keys(cluster: Cluster) -> frozenset[str]:
+    try:
+        return await cluster.signing_keys()
+    except ApiError as error:
+        if error.status not in (403, 404):
+            raise
     return frozenset()
 
 

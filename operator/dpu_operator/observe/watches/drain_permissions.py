@@ -1,9 +1,7 @@
 """Checks whether the operator's kubeconfig has the permissions to drain or taint a tenant's host."""
 
-from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
-from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
 from dpu_operator.model.clusters import DrainPermissions, TaintPermission, Visibility
 from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Kind
@@ -29,45 +27,43 @@ _MAINTENANCES: tuple[Permission, ...] = tuple((verb, NODE_MAINTENANCE, "") for v
 """Needed if the tenant has a node maintenance operator that we can see, because drains are then delegated to it."""
 
 
-async def read(access: Access, _: object = None) -> DrainPermissions:
-    """Return the permissions that a drain needs and this kubeconfig lacks.
+async def read(cluster: Cluster) -> DrainPermissions:
+    """Return the permissions that a drain needs and the client's account lacks.
 
     Raises:
         ClusterError: a request failed.
 
     """
-    async with Cluster(access, budget=TenantBudget()) as cluster:
-        account = Permissions(cluster)
+    account = Permissions(cluster)
 
-        async def may(permission: Permission) -> bool:
-            verb, kind, subresource = permission
-            return await account.may(verb, Ref(kind, None, ""), subresource=subresource)
+    async def may(permission: Permission) -> bool:
+        verb, kind, subresource = permission
+        return await account.may(verb, Ref(kind, None, ""), subresource=subresource)
 
-        allowed = await map_concurrently(may, [permission for _, permission in _ALWAYS])
-        missing = [what for (what, _), yes in zip(_ALWAYS, allowed, strict=True) if not yes]
-        if await may(("list", NODE_MAINTENANCE, "")):
-            granted = await map_concurrently(may, _MAINTENANCES)
-            served = (await listed(cluster, Ref(NODE_MAINTENANCE, None, ""))).visibility is Visibility.PRESENT
-            if served and not all(granted):
-                missing.append("manage NodeMaintenances")
+    allowed = await map_concurrently(may, [permission for _, permission in _ALWAYS])
+    missing = [what for (what, _), yes in zip(_ALWAYS, allowed, strict=True) if not yes]
+    if await may(("list", NODE_MAINTENANCE, "")):
+        granted = await map_concurrently(may, _MAINTENANCES)
+        served = (await listed(cluster, Ref(NODE_MAINTENANCE, None, ""))).visibility is Visibility.PRESENT
+        if served and not all(granted):
+            missing.append("manage NodeMaintenances")
     return DrainPermissions(tuple(dict.fromkeys(missing)))
 
 
-async def try_taint(access: Access, host_label: str) -> TaintPermission:
+async def try_taint(cluster: Cluster, host_label: str) -> TaintPermission:
     """Taint one host as a dry run. Unlike an access review, that also covers the tenant's admission policies.
 
     Raises:
         ClusterError: a request failed.
 
     """
-    async with Cluster(access, budget=TenantBudget()) as cluster:
-        hosts, _ = await cluster.list(NODE, label_selector=host_label, limit=1, keep=tenant_node)
-        for host in hosts[:1]:
-            patch = taints.patch_body(host, {taints.NO_SCHEDULE: cluster.now()}, FIELD_MANAGER)
-            try:
-                await cluster.merge_patch(ref_of(host), patch, dry_run=True)
-            except ApiError as error:
-                if error.status not in (403, 422):
-                    raise
-                return TaintPermission(error.message)
+    hosts, _ = await cluster.list(NODE, label_selector=host_label, limit=1, keep=tenant_node)
+    for host in hosts[:1]:
+        patch = taints.patch_body(host, {taints.NO_SCHEDULE: cluster.now()}, FIELD_MANAGER)
+        try:
+            await cluster.merge_patch(ref_of(host), patch, dry_run=True)
+        except ApiError as error:
+            if error.status not in (403, 422):
+                raise
+            return TaintPermission(error.message)
     return TaintPermission()

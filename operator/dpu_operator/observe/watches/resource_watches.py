@@ -39,7 +39,7 @@ import functools
 from collections.abc import Callable, Iterable, Mapping
 from typing import Protocol
 
-from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.client import Cluster, Unreachable
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.model.clusters import (
     UNSEEN_TENANT,
@@ -68,7 +68,7 @@ from dpu_operator.observe.watches.infra import InfraWatches
 from dpu_operator.observe.watches.object_store import ObjectStore, Stores
 from dpu_operator.observe.watches.permission_check import PermissionCheck
 from dpu_operator.observe.watches.starting_pods import StartingPods
-from dpu_operator.observe.watches.tenant import ONLY_SHOWN, TenantWatches
+from dpu_operator.observe.watches.tenant import TenantWatches
 from dpu_operator.plan.cluster_identity import cluster_id, is_expected, recorded_id, tenant_id
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds, host_taints_applied
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
@@ -139,8 +139,14 @@ class ResourceWatches:
         self._pod_permissions = PermissionCheck(
             DpuPermissions(), on_change=notify, check=dpu_permissions.read, interval=dpu_permissions.CHECK_INTERVAL
         )
-        self._drain_permissions = PermissionCheck(DrainPermissions(), on_change=notify, check=drain_permissions.read)
-        self._taint_permission = PermissionCheck(TaintPermission(), on_change=notify, check=drain_permissions.try_taint)
+        self._drain_permissions: PermissionCheck[frozenset[str], DrainPermissions] = PermissionCheck(
+            DrainPermissions(), on_change=notify, check=lambda access, _: drain_permissions.read(self._client(access))
+        )
+        self._taint_permission: PermissionCheck[str, TaintPermission] = PermissionCheck(
+            TaintPermission(),
+            on_change=notify,
+            check=lambda access, label: drain_permissions.try_taint(self._client(access), label),
+        )
         self._dpu_cluster = PermissionCheck(
             dpu_cluster.Comparison(), on_change=functools.partial(on_tenant, None, None), check=dpu_cluster.compare
         )
@@ -178,12 +184,6 @@ class ResourceWatches:
             self._start_tenant(self._read(self.config["spec"]["kubeConfigFile"]).access)
         self._on_infra(SECRET, secret)
 
-    def _tenant_changed(self, key: TenantKey | None, obj: Obj | None) -> None:
-        if key in ONLY_SHOWN:
-            self._status_input_changed()
-        else:
-            self._on_tenant(key, obj)
-
     def _status_input_changed(self) -> None:
         """Trigger a plan only when the last response that the status needs has arrived."""
         if not self.wait_for_responses(to_report=True):
@@ -220,8 +220,9 @@ class ResourceWatches:
         tenant = self.tenant
         same_namespace = tenant is not None and tenant.namespace == self._tenant_namespace
         if tenant and _same(reading.access, tenant.access) and same_namespace:
-            if tenant.settled and self._before.nodes:
+            if tenant.settled:
                 self._before = dataclasses.replace(self._before, nodes=())  # superseded, and large
+                self._compare_with_tenant(self._node_reading().access)  # a plan without the result would be wasted
             return
         if tenant:
             # Objects from a different tenant namespace must not be carried over.
@@ -248,9 +249,7 @@ class ResourceWatches:
         if access:
             self._last_access, self._suspended_until, self.suspended_for = access, 0.0, 0.0
             client = self._controller.tenant_client(access, self._over_budget)
-            self.tenant = TenantWatches(
-                access, client, namespace=self._tenant_namespace, on_change=self._tenant_changed
-            )
+            self.tenant = TenantWatches(access, client, namespace=self._tenant_namespace, on_change=self._on_tenant)
             self._tenant_since = self._time()
 
     async def want(self, plan: TenantPlan) -> bool:
@@ -261,7 +260,7 @@ class ResourceWatches:
         tenant = self.tenant
         if tenant is None:
             return False
-        tenant.want(tuple(key for key in plan.tenant_keys if key not in ONLY_SHOWN))
+        tenant.want(plan.tenant_keys)
         if plan.wants_card_macs:
             tenant.want_card_macs()
         work = plan.host_work or HostWork()
@@ -286,7 +285,6 @@ class ResourceWatches:
         self._taint_permission.want(self.tenant.access if self.tenant and label else None, label)
         if self.tenant is not None:
             self.tenant.watch_account()
-            self.tenant.want(plan.tenant_keys)
             if plan.wants_host_ovnkube_pods:
                 self.tenant.want_host_ovnkube_pods()
             if plan.polls_leases:
@@ -311,8 +309,7 @@ class ResourceWatches:
         tenant = self.tenant
         if tenant is None or tenant.link.state in (LinkState.DOWN, LinkState.REFUSED):
             return 0.0
-        enough = tenant.all_settled if to_report else tenant.settled
-        if not (enough and self._controller.registries.settled(self._uid)):
+        if not (tenant.settled and self._controller.registries.settled(self._uid)):
             return max(0.0, SYNC_TIMEOUT - (now - max(self._tenant_since, listed)))
         if not self._dpu_cluster.settled:
             return max(0.0, SYNC_TIMEOUT - (now - self._dpu_cluster.requested_at))
@@ -327,6 +324,12 @@ class ResourceWatches:
         """The client for the tenant, or None unless its kubeconfig is known to point to the resource's tenant."""
         found = cluster_id(self.tenant_object(TenantKey.CLUSTER_VERSION))
         return self.tenant.client if self.tenant and is_expected(self.config, found) else None
+
+    def _client(self, access: Access) -> Cluster:
+        """Return the watches' client for a check of this kubeconfig. Another one would need a TLS handshake."""
+        if self.tenant is None or not _same(self.tenant.access, access):
+            raise Unreachable("the kubeconfig is no longer in use")
+        return self.tenant.client
 
     def dpus_access(self) -> Access | None:
         """Return the DPUs' account at the operator's address of the tenant. Theirs may be unreachable from here."""
@@ -411,7 +414,7 @@ class ResourceWatches:
             self._dpu_cluster.want(None, None)
             return dpu_cluster.Comparison(done=True)
         found = cluster_id(self.tenant_object(TenantKey.CLUSTER_VERSION))
-        self._dpu_cluster.want(of_dpus, (self.tenant.access, found))
+        self._dpu_cluster.want(of_dpus, (self.tenant.client, found))
         return self._dpu_cluster.of(of_dpus)
 
     async def _list_gates(self) -> dict[Ref, clusters.Listing]:

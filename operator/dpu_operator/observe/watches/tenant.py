@@ -3,7 +3,7 @@
 import asyncio
 import dataclasses
 import functools
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
@@ -20,11 +20,11 @@ from dpu_operator.observe.watches.account import OwnAccount
 from dpu_operator.observe.watches.drained_hosts import DrainWatches
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.leases import LeasePoller
+from dpu_operator.plan.compose import OPTIONAL_OBJECTS
+from dpu_operator.plan.tenant.topology import Topology
 
 ACCOUNT_WATCH = TenantKey.OVNKUBE_CONFIG
 """The watch that is restarted to find out whether the operator's account has been revoked."""
-ONLY_SHOWN = (TenantKey.CONTROL_PLANE,)
-"""Objects that only the status needs. They are watched after the first writes."""
 _CARDS = Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
 
 
@@ -59,7 +59,8 @@ class TenantWatches:
         self._card_macs = card_macs(self._cards)
         self.drains = DrainWatches(self.client, self._gate, on_change=lambda: on_change(None, None))
         self.leases = LeasePoller(self.client, self._gate, namespace, on_change=lambda: on_change(None, None))
-        self.want((*REQUIRED, TenantKey.IDENTITY_WEBHOOK, TenantKey.SCRIPT_LIB))
+        # Most tenants use interconnect. Each object that only the first plan requests costs another full plan.
+        self.want((*REQUIRED, *OPTIONAL_OBJECTS[Topology.INTERCONNECT]))
         self._attachments: tuple[Obj, ...] = ()
         self._networks: tuple[OvnNetwork, ...] = ()
         # Writes wait for it: with a primary network, a rollout would restart working pods into failure.
@@ -112,16 +113,8 @@ class TenantWatches:
 
     @property
     def settled(self) -> bool:
-        """Whether every watch that writes depend on has had a response."""
-        return self._settled(self._keys.difference(ONLY_SHOWN))
-
-    @property
-    def all_settled(self) -> bool:
-        """Whether every watch has had a response."""
-        return self._settled(self._keys)
-
-    def _settled(self, keys: Iterable[TenantKey]) -> bool:
-        seen = (self._watches.get(key.ref(self.namespace)) for key in keys)
+        """Whether every watch that a plan depends on has had a response."""
+        seen = (self._watches.get(key.ref(self.namespace)) for key in self._keys)
         lists = self.nodes.settled and self.attachments.settled
         return lists and all(each.visibility is not Visibility.UNSEEN for each in seen)
 

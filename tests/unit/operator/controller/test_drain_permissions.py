@@ -5,28 +5,10 @@ import pytest
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import NODE, POD
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe.watches import drain_permissions
 from tests.unit.operator.stage import opened
 from tests.unit.operator.worlds import example_config
 
 DRAINS = "HostDrainProceeds"
-
-
-class ReviewClient:
-    """A client for permission checks that forwards them to the simulated tenant."""
-
-    def __init__(self, server):
-        self.review_access, self.list = server.review_access, server.list
-
-    async def create(self, *_):
-        """Report the rules review as incomplete, which forces a separate review of each permission."""
-        return {"status": {"incomplete": True}}
-
-    async def __aenter__(self):
-        return self
-
-    async def __aexit__(self, *_):
-        pass
 
 
 def draining_config():
@@ -49,13 +31,9 @@ def drain(stage, dpu="dpu-0"):
 async def test_revoked_permission_is_reported_with_a_fix(monkeypatch, verb, kind):
     async with opened(monkeypatch) as stage:
 
-        def create_client(_, **__):
-            return ReviewClient(stage.tenant)
-
         def refuse(what, ref):
             return ApiError(403, "Forbidden", "no") if (what, ref.kind) == (verb, kind) else None
 
-        monkeypatch.setattr(drain_permissions, "Cluster", create_client)
         await stage.start(draining_config())
         await stage.until(lambda: stage.condition(DRAINS) == ("True", "NoDrain"))
         stage.tenant.refuse = refuse

@@ -12,11 +12,11 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import scope
-from dpu_operator.observe.watches import drain_permissions, resource_watches
+from dpu_operator.observe.watches import resource_watches
 from dpu_operator.plan.nodes.host_label import BGP_LABEL
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from tests.unit.docpages import ROOT
-from tests.unit.operator.controller.test_drain_permissions import DRAINS, ReviewClient, drain, draining_config
+from tests.unit.operator.controller.test_drain_permissions import DRAINS, drain, draining_config
 from tests.unit.operator.stage import opened
 from tests.unit.operator.worlds import TENANT_NAMESPACE, config_map
 
@@ -181,7 +181,6 @@ async def test_tenant_is_not_written_without_the_leaders_permit(monkeypatch):
         await active.wait()
 
     async with opened(monkeypatch, options={"permit": permit}) as stage:
-        monkeypatch.setattr(drain_permissions, "Cluster", lambda _, **__: ReviewClient(stage.tenant))
         await stage.start(draining_config())
         await stage.until(lambda: stage.condition(DRAINS) == ("True", "NoDrain"))
         drain(stage)

@@ -9,7 +9,7 @@ from dpu_operator import plan as planning
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
-from dpu_operator.observe.watches import journal
+from dpu_operator.observe.watches import dpu_cluster, journal
 from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.plan import reports
 from dpu_operator.plan.delivery import pool_state
@@ -163,3 +163,21 @@ async def test_dpu_joining_the_pool_counts_with_its_config(monkeypatch):
         assert running.of(pool)[0] == "a"
         await change(stage, 100, note(mco_rules.CURRENT, "b"))
         assert running.of(pool)[0] == "b"
+
+
+async def test_first_plan_has_all_its_inputs(monkeypatch):
+    """Each input that arrives later costs another full plan for each tenant."""
+    inputs, full_plan = [], planning.full_plan
+
+    def recorded(infra, tenant, **options):
+        inputs.append((infra.node_credential_unverified, tenant.objects))
+        return full_plan(infra, tenant, **options)
+
+    async def compare(*_):
+        return dpu_cluster.Comparison(done=True)
+
+    monkeypatch.setattr(planning, "full_plan", recorded)
+    monkeypatch.setattr(dpu_cluster, "has_same_endpoint", lambda *_: False)
+    monkeypatch.setattr(dpu_cluster, "compare", compare)
+    async with serving(monkeypatch):
+        assert inputs[0] == inputs[-1]

@@ -24,6 +24,7 @@ from dpu_operator.observe import credentials
 from dpu_operator.observe.watches import pools, resource_watches
 from dpu_operator.observe.watches.infra import MachineConfigPools
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
+from tests.unit.operator.controller.test_drain_permissions import draining_config
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import CONFIG, kubeconfig, kubeconfig_secret, opened, stored_objects, tenant_objects
 from tests.unit.operator.worlds import (
@@ -234,8 +235,8 @@ async def test_nothing_is_written_before_first_responses(monkeypatch, caplog, cl
 async def test_only_the_status_waits_for_status_only_inputs(monkeypatch):
     async with opened(monkeypatch) as stage:
         hold = asyncio.Event()
-        await holding(stage.tenant, hold, "deployments")  # the control plane
-        await stage.start()
+        await holding(stage.tenant, hold, "nodemaintenances")  # a part of the check of the drains' permissions
+        await stage.start(draining_config())
         await stage.until(lambda: f"apply {OPERAND}" in stage.writes())
         await stage.quiet()
         assert stage.reports() == []

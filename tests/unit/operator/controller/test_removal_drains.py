@@ -6,13 +6,12 @@ import pytest
 
 from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE, POD, REPLICA_SET
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe.watches import drain_permissions
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
 from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
-from tests.unit.operator.controller.test_drain_permissions import DRAINS, ReviewClient, drain, draining_config
+from tests.unit.operator.controller.test_drain_permissions import DRAINS, drain, draining_config
 from tests.unit.operator.stage import CONFIG, opened
 from tests.unit.operator.worlds import NAMESPACE
 
@@ -57,20 +56,9 @@ def drop_machine_config(stage, *dpus):
         stage.edit(stage.infra, Ref(NODE, None, dpu), lambda obj: obj["metadata"]["annotations"].update(marks))
 
 
-@pytest.fixture
-def permitted(monkeypatch):
-    """Return a function that makes a stage's tenant grant all drain permissions."""
-
-    def let(stage):
-        monkeypatch.setattr(drain_permissions, "Cluster", lambda _, **__: ReviewClient(stage.tenant))
-
-    return let
-
-
 @pytest.mark.parametrize("restarted", [False, True], ids=["by one operator", "by the next one"])
-async def test_host_stays_drained_until_it_has_its_own_network(monkeypatch, permitted, restarted):
+async def test_host_stays_drained_until_it_has_its_own_network(monkeypatch, restarted):
     async with opened(monkeypatch) as first:
-        permitted(first)
         await deleted(first)
         assert await first.remove()
         await first.until(lambda: MACHINES not in first.infra.objects)
@@ -80,7 +68,6 @@ async def test_host_stays_drained_until_it_has_its_own_network(monkeypatch, perm
             return
         infra, tenant = first.infra, first.tenant
     async with opened(monkeypatch) as second:
-        permitted(second)
         second.infra.objects, second.infra._version = dict(infra.objects), infra._version
         second.tenant.objects, second.tenant._version = dict(tenant.objects), tenant._version
         await second.start(infra.objects[CONFIG])
@@ -108,9 +95,8 @@ async def through(stage):
     assert GATES not in stage.infra.objects
 
 
-async def test_skip_wait_annotation_opens_all_gates(monkeypatch, permitted):
+async def test_skip_wait_annotation_opens_all_gates(monkeypatch):
     async with opened(monkeypatch) as stage:
-        permitted(stage)
         await deleted(stage)
         drain(stage)
         assert await stage.remove()
@@ -122,10 +108,9 @@ async def test_skip_wait_annotation_opens_all_gates(monkeypatch, permitted):
         assert GATES not in stage.infra.objects
 
 
-async def test_shutdown_during_removal_leaks_no_task(monkeypatch, permitted):
+async def test_shutdown_during_removal_leaks_no_task(monkeypatch):
     async with opened(monkeypatch) as stage:
         before = asyncio.all_tasks()
-        permitted(stage)
         await deleted(stage)
         assert await stage.remove()
         await stage.until(lambda: MACHINES not in stage.infra.objects)

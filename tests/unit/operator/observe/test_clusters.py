@@ -29,7 +29,7 @@ async def test_tenant_is_the_same_from_watches_lists_and_a_folder(monkeypatch):
         watches.want(tuple(TenantKey))
         watches.want_card_macs()
         observed = await snapshot.tenant_cluster(stage.tenant, namespace=TENANT_NAMESPACE, card_macs=True)
-        await stage.until(lambda: watches.all_settled and watches.cluster(observed.credential).card_macs)
+        await stage.until(lambda: watches.settled and watches.cluster(observed.credential).card_macs)
         watched = watches.cluster(observed.credential)
         loaded = folder.tenant_cluster(stage.tenant.objects, namespace=TENANT_NAMESPACE)
         assert observed.card_macs == {"dpu-host-1": {"0c:42:a1:00:00:01"}}

@@ -12,7 +12,6 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.observe.watches import dpu_cluster
 from tests.unit.operator.hostile_kubeconfigs import jwt
 
-OPERATOR = Access("https://tenant.example", "", token="of-the-operator")
 _BODY = jwt({"sub": "system:serviceaccount:a:b", "kubernetes.io": {}}).partition(".")[2]
 _HEADER = base64.urlsafe_b64encode(json.dumps({"kid": "key"}).encode()).decode()
 TOKEN = Access("https://other.example", "", token=f"{_HEADER}.{_BODY}")
@@ -30,11 +29,11 @@ async def compare(monkeypatch, of_dpus, response):
         return response
 
     def client(access, **_):
-        assert access is (OPERATOR if of_dpus is TOKEN else of_dpus)
-        return contextlib.nullcontext(SimpleNamespace(signing_keys=respond, list=respond))
+        assert access is of_dpus is not TOKEN
+        return contextlib.nullcontext(SimpleNamespace(list=respond))
 
     monkeypatch.setattr(dpu_cluster, "Cluster", client)
-    return await dpu_cluster.compare(of_dpus, (OPERATOR, "tenant"))
+    return await dpu_cluster.compare(of_dpus, (SimpleNamespace(signing_keys=respond), "tenant"))
 
 
 @pytest.mark.parametrize(

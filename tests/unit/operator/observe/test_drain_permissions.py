@@ -4,26 +4,15 @@ import pytest
 
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.plan import MAINTENANCE, Purpose
-from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.objects import OPERATOR_ACCOUNT
 from dpu_operator.observe.watches import drain_permissions
 
-ACCESS = Access(server="https://api.tenant.example:6443", ca_pem="", token="x", fingerprint="one")
 MAINTENANCES = "nodemaintenances"
 
 
 class Tenant:
     """A tenant's API server that allows every access review except those in `no`."""
-
-    def __init__(self, _, **__):
-        pass
-
-    async def __aenter__(self):
-        return self
-
-    async def __aexit__(self, *_):
-        pass
 
     async def create(self, *_):
         """It does not support rules reviews, so each permission is reviewed separately."""
@@ -46,8 +35,7 @@ served = set()
 
 
 @pytest.fixture(autouse=True)
-def _tenant(monkeypatch):
-    monkeypatch.setattr(drain_permissions, "Cluster", Tenant)
+def _tenant():
     served.add(MAINTENANCES)
     yield
     for each in (requests, no, served):
@@ -56,7 +44,7 @@ def _tenant(monkeypatch):
 
 async def missing(*refused):
     no.update(refused)
-    found = (await drain_permissions.read(ACCESS)).missing
+    found = (await drain_permissions.read(Tenant())).missing
     assert found is not None
     return found
 
