@@ -48,6 +48,7 @@ from dpu_operator.observe.scope import (
     tenant_node,
 )
 from dpu_operator.plan import cluster_identity
+from dpu_operator.plan.node_index import indexed
 from dpu_shared.errors import UserError
 
 OPERATOR = "dpu-network-operator"
@@ -95,17 +96,18 @@ async def cluster_wide(cluster: Cluster) -> Source:
         PLACE,
         *(Ref(kind, None, "") for kind in MIRROR_KINDS),
     )
-    source[_NODES] = source[_NODES].reduced(infra_node)
+    nodes = source[_NODES]
+    source[_NODES] = Listing(indexed(map(infra_node, nodes.objects)), nodes.visibility)  # one index for all resources
     return source
 
 
 async def infra_of_resource(
-    cluster: Cluster, shared: Source, config: Obj, *, now: dt.datetime, with_pods: bool = False
+    cluster: Cluster, shared: Source, config: Obj, *, now: dt.datetime, with_pods: bool = False, at_once: int = AT_ONCE
 ) -> InfraCluster:
     """Add a resource's own objects to the result of `cluster_wide`. Its DPUs' pods are large, and so are optional."""
     space = config["metadata"]["namespace"]
     source = shared | await _list_all(
-        cluster, Ref(CONFIG_MAP, space, ""), Ref(DAEMON_SET, space, ""), Ref(NAMESPACE, None, space)
+        cluster, Ref(CONFIG_MAP, space, ""), Ref(DAEMON_SET, space, ""), Ref(NAMESPACE, None, space), at_once=at_once
     )
     if with_pods:
         pods = await listed(cluster, Ref(POD, space, ""), labels=OPERAND_SELECTOR)

@@ -68,11 +68,11 @@ async def observe(
         raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
     pending, slots = list(configs), asyncio.Semaphore(AT_ONCE)
     # With many tenants, the TLS handshakes for parallel requests would take longer than the requests.
-    at_once = max(AT_ONCE // max(len(configs), 1), 2)
+    at_once = max(AT_ONCE // max(len(configs), 1), 1)
 
     async def both(config: Obj) -> Both:
         async with slots:
-            infra = await _infra(cluster, shared, config, now)
+            infra = await _infra(cluster, shared, config, now, at_once=at_once)
             found = await _tenant(cluster, infra, at_once=at_once)
         pending.remove(infra.owner)
         progress(pending)
@@ -82,8 +82,8 @@ async def observe(
     return await asyncio.gather(*map(both, configs.values()))
 
 
-async def _infra(cluster: Cluster, shared: Source, config: Obj, now: dt.datetime) -> InfraCluster:
-    infra = await snapshot.infra_of_resource(cluster, shared, config, now=now, with_pods=True)
+async def _infra(cluster: Cluster, shared: Source, config: Obj, now: dt.datetime, *, at_once: int) -> InfraCluster:
+    infra = await snapshot.infra_of_resource(cluster, shared, config, now=now, with_pods=True, at_once=at_once)
     if not has_earlier_pods(infra.live.get(daemon_set_ref(infra.namespace)), infra.pods):
         return infra
     revisions = await listed(cluster, Ref(CONTROLLER_REVISION, infra.namespace, ""), labels=OPERAND_SELECTOR)

@@ -155,6 +155,11 @@ async def test_dpus_are_sorted_by_tenant(clusters, capsys):
     ]
 
 
+async def test_tenants_share_one_index_of_nodes(clusters):
+    (first, _), (second, _), _ = await fleet.observe(clusters.infra)
+    assert first.nodes is second.nodes
+
+
 async def test_agent_warning_is_shown_and_stays_healthy(clusters, capsys):
     message = "The host's network is ready. Warning: The udev rules were edited."
     notes = {node_report.WARNING: "UdevRulesEdited", node_report.MESSAGE: message}
