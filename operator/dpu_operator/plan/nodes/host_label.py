@@ -160,5 +160,8 @@ class HandOver:
         if self._by_operator:
             return "The operator hands it over if spec.hosts selects it. HostsRolledOut shows the progress."
         if HOST_LABEL not in map_at(node, "metadata", "labels"):
-            return f"Prepare it with {hosts_command('prepare')}. {when}: {hosts_command('hand-over', name)}."
+            return (
+                "Add it to spec.hosts, as docs/serve-hosts.md shows. To move it by command instead, prepare it with "
+                f"{hosts_command('prepare')}. {when}: {hosts_command('hand-over', name)}."
+            )
         return f"{when}: {hosts_command('hand-over', name)}."

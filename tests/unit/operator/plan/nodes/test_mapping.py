@@ -164,7 +164,8 @@ def test_invalid_node_name_is_a_problem(name):
 def test_a_tenant_node_without_the_label_is_a_problem():
     problem = get_problem(mapped(dpus("worker-0"), with_worker()))
     assert problem.reason == "TenantNodeNotLabelled"
-    assert "Prepare it with `dpu-operator hosts prepare --tenant-kubeconfig ADMIN`" in problem.message
+    assert "Add it to spec.hosts" in problem.message
+    assert "prepare it with `dpu-operator hosts prepare --tenant-kubeconfig ADMIN`" in problem.message
     assert "`dpu-operator hosts hand-over --tenant-kubeconfig ADMIN worker-0`" in problem.message
     older = get_problem(mapped(dpus("worker-0"), at_release(with_worker(), "4.13.9")))
     assert f"`kubectl label node worker-0 {HOST_LABEL}=`" in older.message
