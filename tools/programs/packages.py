@@ -64,6 +64,11 @@ PACKAGES = (
         "047e710de2ebe65c847d811f9f9d8cc39fec1ecca160ef2d38522bd5e825793b",
         ("cosign",),
     ),
+    Package(
+        "linux-64/actionlint-1.7.12-h8bc977c_0.conda",
+        "1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209",
+        ("actionlint",),
+    ),
 )
 
 
