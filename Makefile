@@ -36,6 +36,14 @@ catalog: setup ## generate the catalog that offers the bundle in charts/olm/cata
 dashboards: setup ## generate the console's and Grafana's dashboards and their picture from tools/dashboards/fleet.py
 	@$(PY) -m tools.dashboards && $(PY) -m tests.install.fleets
 
+reference: setup ## generate the manual's reference sections from the CRD, the chart and the code
+	@$(PY) -m tools.manual
+
+docs: setup ## build the manual as a site in dist/site; a broken link fails the build
+	@rm -rf dist/site
+	@$(PY) -m sphinx --quiet --fail-on-warning --fresh-env --conf-dir tools/manual/site --doctree-dir dist/doctrees . dist/site
+	@echo "Open dist/site/index.html in a browser."
+
 lint: setup ## run the linters, the type checker and the import contracts
 	@requirements/checkers.sh
 	@.venv/bin/ruff check --quiet $(SOURCES) tests && .venv/bin/ruff format --quiet --check $(SOURCES) tests
@@ -66,4 +74,4 @@ bench: setup ## run the benchmarks; BASE=<commit> compares, ONLY=<parts> selects
 lock: ## regenerate the lock files
 	@requirements/lock.sh
 
-.PHONY: help setup demo render dpu package images bundle catalog dashboards lint check test test-more test-all release-check coverage bench lock
+.PHONY: help setup demo render dpu package images bundle catalog dashboards reference docs lint check test test-more test-all release-check coverage bench lock

@@ -67,15 +67,9 @@ class _AgentCollector(Collector):
 
     def _counters(self) -> Iterable[Metric]:
         counters = self._agent.counters
-        for name, text, label, values in (
-            ("steps_done", "Steps completed and verified.", "step", counters.done),
-            ("steps_failed", "Failed attempts to run a step.", "step", counters.failed),
-            ("events", "Events that woke the reconcile loop.", "source", counters.events),
-        ):
-            family = CounterMetricFamily(_PREFIX + name, text, labels=[label])
-            for key, value in sorted(values.copy().items()):
-                family.add_metric([key], value)
-            yield family
+        yield _counter("steps_done", "Steps completed and verified.", "step", counters.done)
+        yield _counter("steps_failed", "Failed attempts to run a step.", "step", counters.failed)
+        yield _counter("events", "Events that woke the reconcile loop.", "source", counters.events)
         yield CounterMetricFamily(_PREFIX + "turns", "Iterations of the reconcile loop.", value=counters.turns)
         yield CounterMetricFamily(_PREFIX + "turn_seconds", "Total time spent in iterations.", value=counters.seconds)
         yield CounterMetricFamily(
@@ -106,3 +100,10 @@ class _AgentCollector(Collector):
             yield GaugeMetricFamily(
                 _PREFIX + "flows_offloaded", "Flows of the uplink that the card forwards.", value=flows.offloaded
             )
+
+
+def _counter(name: str, text: str, label: str, values: dict[str, int]) -> Metric:
+    family = CounterMetricFamily(_PREFIX + name, text, labels=[label])
+    for key, value in sorted(values.copy().items()):
+        family.add_metric([key], value)
+    return family

@@ -1,6 +1,7 @@
 """Every reason that a condition, a DPU in the status or an Event can have.
 
-`docs/troubleshooting.md` shows this table. Do not rename a reason: scripts and alerts depend on the names.
+`make reference` writes each group into docs/troubleshooting.md. Do not rename a reason: scripts and alerts depend on
+the names.
 """
 
 # ruff: noqa: ISC004 - long cells of the table continue on the next line
@@ -407,7 +408,7 @@ class Reason(enum.StrEnum):
         "the release of the DPUs' image is unknown, or they have none",
         "see `NoImage`; otherwise compare the releases yourself")
 
-    # DrainGateReady and HostDrainProceeds
+    # DrainGateReady
     GATES_CLOSED = ("GatesClosed", Course.HEALTHY, "if a DPU is drained, it waits until its host is empty")
     GATE_MISSING = ("GateMissing", Course.SLOW,
         "a DPU would not wait for its host: its drain gate pod is missing or not ready",
@@ -415,6 +416,8 @@ class Reason(enum.StrEnum):
     NOT_DRAINED = ("NotDrained", Course.PERSISTENT,
         "infra has one control plane node, so the machine-config-operator reboots nodes without draining them",
         "pause the pool before a change, and `kubectl drain` each DPU yourself")
+
+    # HostDrainProceeds
     NO_DRAIN = ("NoDrain", Course.HEALTHY, "no DPU is about to go down, and the operator may drain hosts")
     HOST_DRAINING = ("HostDraining", Course.HEALTHY, "a DPU is about to go down, and its host is being emptied")
     HOST_DRAINED = ("HostDrained", Course.HEALTHY, "a host is empty, and its DPU may go down, or is down")

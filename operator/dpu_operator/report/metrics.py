@@ -104,7 +104,7 @@ class _Resources(Collector):
 
 def _reconciles(records: Mapping[str, Record]) -> Iterable[Metric]:
     ended = CounterMetricFamily(
-        _PREFIX + "reconciles", "Number of reconciles, by result.", labels=["resource", "result"]
+        _PREFIX + "reconciles", "Number of reconciles that are done or failed.", labels=["resource", "result"]
     )
     took = SummaryMetricFamily(_PREFIX + "reconcile_seconds", "Duration of reconciles.", labels=["resource"])
     for name, record in records.items():
@@ -140,7 +140,7 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
     counts = {name: plan.counts for name, plan in plans.items()}
     yield _gauge(
         "dpus",
-        "Number of DPUs in the pool, by the state that their agent reports.",
+        "Number of DPUs in the pool, by the state that their agent reports, or else AgentSilent or NotReported.",
         ("resource", "state"),
         {(name, state): number for name, each in counts.items() for state, number in each.agents.items()},
     )
@@ -182,13 +182,13 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
     )
     yield _gauge(
         "host_tainted",
-        "1 for each host that is tainted because it is not served, at most 20 for each resource.",
+        "1 for each host that is tainted because it is not served, with its strongest effect; at most 20 per resource.",
         ("resource", "host", "effect"),
         {(name, *taint): 1 for name, each in counts.items() for taint in islice(each.tainted.items(), NAMED)},
     )
     yield _gauge(
         "rollout_hosts",
-        "Number of hosts in spec.hosts, by whether they are done, in progress or waiting.",
+        "Number of hosts in spec.hosts, by state: done, in_progress or waiting.",
         ("resource", "state"),
         {(name, state): n for name, plan in plans.items() if plan.hosts for state, n in plan.hosts.counts.items()},
     )
@@ -239,7 +239,8 @@ def _capacity(records: Mapping[str, Record], node: Callable[[str], Obj | None], 
     }
     yield _gauge(
         "spare_virtual_functions",
-        "The free virtual functions for pods if the largest host were drained. Absent with fewer than two hosts.",
+        "The free virtual functions for pods if the largest host were drained. Absent with fewer than two hosts, "
+        "or while the functions of one are unknown.",
         ("resource",),
         {(name,): left for name, each in hosts.items() if len(each) > 1 and (left := capacity.spare(each)) is not None},
     )
@@ -326,7 +327,7 @@ def _flows(cards: Mapping[tuple[str, str], CardReport]) -> Iterable[Metric]:
     )
     yield _gauge(
         "dpu_flows",
-        "Open vSwitch flows to and from the uplink. Absent if hardware offload is disabled.",
+        "Open vSwitch flows to and from the uplink. Absent if hardware offload is disabled, and in legacy mode.",
         ("resource", "dpu"),
         {key: card.flows.total for key, card in cards.items() if card.flows},
     )

@@ -18,6 +18,8 @@ from dpu_operator.plan.field_owners import REMEDY
 from dpu_shared.safe_text import bounded
 
 TYPE = "HostsRolledOut"
+"""True if `spec.hosts` covers at least one host, every selected host is handed over, and every host in `takeBack` is
+taken back. Present only with `spec.hosts`."""
 MOVING = {Direction.TAKE_BACK: Reason.TAKING_BACK, Direction.HAND_OVER: Reason.HANDING_OVER}
 MESSAGE_LIMIT = 1024
 """Characters about one host. The status is written again at each step."""

@@ -14,6 +14,8 @@ from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.pods import rollout
 
 TYPE = "DrainGateReady"
+"""True if each DPU would wait for its host's drain before it reboots. Present only with
+`spec.maintenance.drainHosts`."""
 TOPOLOGY = "machineconfiguration.openshift.io/controlPlaneTopology"
 _NAME_LIMIT = 20
 

@@ -10,6 +10,7 @@ from dpu_operator.model.reasons import Course, Reason, known_reason
 from dpu_operator.plan.health import drains
 
 TYPE = "HostDrainProceeds"
+"""True if nothing blocks the drain of a host. Present only with `spec.maintenance.drainHosts`."""
 _ORDER = (
     Reason.DRAIN_NOT_PERMITTED, Reason.EVICTION_REFUSED, Reason.HOST_NOT_KNOWN, Reason.HOST_NOT_EMPTY,
     Reason.HOST_DRAINING, Reason.HOST_WITHOUT_NETWORK, Reason.OTHER_HOSTS_AWAY, Reason.HOST_DRAINED,

@@ -8,6 +8,8 @@ from dpu_operator.model.reasons import Course, Reason, known_reason
 from dpu_operator.plan.health.host_pods import NAMED
 
 TYPE = "HostPodsConnected"
+"""True if no pod has lost its network in a reboot of its host's DPU. Present only if the agents report their boot, and
+the operator may read the tenant's pods."""
 
 
 def condition(records: Evaluated[Health]) -> Condition:

@@ -12,6 +12,8 @@ from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.maintenance.taints import NO_EXECUTE, TaintedHost, Taints
 
 TYPE = "HostTaintsApplied"
+"""True if the operator is able to taint the hosts that their DPUs do not serve. The message names those that it has
+tainted. Present only with `spec.maintenance.taintHosts`."""
 _DESCRIBED = 3
 
 

@@ -8,6 +8,8 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.reports import HOST_REMEDIES
 
 TYPE = "HostsConfigured"
+"""True if the agent on every DPU reports Ready for the current configuration and boot. The name refers to
+`spec.hostConfig`, which configures the DPUs themselves."""
 
 
 def condition(infra: InfraCluster, records: Evaluated[Health]) -> Condition:

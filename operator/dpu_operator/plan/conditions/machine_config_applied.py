@@ -16,6 +16,8 @@ from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
 from dpu_operator.plan.diff import is_ours
 
 TYPE = "MachineConfigApplied"
+"""True if the pool has DPUs, and all of them run the operator's MachineConfig. Without OpenShift, it is True if every
+DPU has a ready `dpu-agent` pod with the current agent and host configuration."""
 GRACE_PERIOD = dt.timedelta(minutes=5)
 """Grace period for the machine-config-operator to count a newly labelled node. It usually takes seconds."""
 

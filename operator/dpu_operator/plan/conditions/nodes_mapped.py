@@ -12,6 +12,7 @@ from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 
 TYPE = "NodesMapped"
+"""True if every DPU of the pool is mapped to a tenant node of its own."""
 NODE_REASONS = (
     Reason.DPU_LABEL_MISSING,
     Reason.DPU_LABEL_VALUE,

@@ -18,6 +18,7 @@ from dpu_operator.plan.pods import admission, rollout
 from dpu_operator.plan.pods.waiting import UnreadyDpu
 
 TYPE = "OvnKubeReady"
+"""True if `ovnkube-node` has scheduled pods, and all of them are ready and up to date."""
 SETTINGS_REASONS = (Reason.TENANT_SETTINGS_MALFORMED, Reason.MTU_TOO_SMALL)
 """The reasons for which running pods keep their settings instead of following the tenant."""
 OPERAND_REASONS = (
@@ -206,7 +207,7 @@ def _describe_waits(waits: Sequence[UnreadyDpu]) -> str:
     others = len(waits) - len(same) - 1
     text = _describe(first)
     if same:
-        text += f" The same or something similar is true of {listed(same)}."
+        text += f" Also affected: {listed(same)}."
     if others:
         text += f" {others} other{'s' if others > 1 else ''} {'wait' if others > 1 else 'waits'} for something else."
     return text

@@ -7,6 +7,7 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
 
 TYPE = "TenantClusterApiServerUnreachable"
+"""True if the tenant's API server does not respond. Unlike most conditions, it is False when all is healthy."""
 _CA = (
     "put a kubeconfig with the CA that signed the server's certificate (certificate-authority-data) into the Secret of "
     "spec.kubeConfigFile"

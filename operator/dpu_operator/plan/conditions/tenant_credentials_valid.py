@@ -23,6 +23,9 @@ from dpu_operator.plan.tenant import token_renewal
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
 
 TYPE = "TenantCredentialsValid"
+"""True if the tenant accepts the kubeconfigs, their renewal does not fail, and they do not expire soon. Soon means
+within 30 days. For a credential that lasts less than 300 days, it means within the last tenth of its lifetime. For the
+tokens of the accounts that `add-tenant` and `tenant-rbac` create, that rule applies below 60 days."""
 TENANT_RBAC = "`dpu-operator tenant-rbac`"
 WARN = dt.timedelta(days=30)
 """How long before a credential expires the warning starts."""

@@ -10,6 +10,8 @@ from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.diff import differs, is_ours
 
 TYPE = "TenantObjectsSynced"
+"""True if each tenant object that the DPUs need has an identical copy in the infra cluster, and the tenant uses no
+network feature that breaks hosts."""
 
 
 def condition(situation: Situation) -> Condition:

@@ -8,6 +8,7 @@ from dpu_operator.plan.pods import rollout, waiting
 from dpu_operator.plan.pods.rollout import is_newer
 
 TYPE = "VersionAligned"
+"""True if the DPUs run the tenant's release of ovnkube."""
 
 
 def condition(situation: Situation) -> Condition:

@@ -1,6 +1,6 @@
 """The table of network features: how each is detected, and its verdict in each release.
 
-`python -m tools.feature_table` writes it into docs/features.md. In the sources, OVNK is ovn-kubernetes, whose Go files
+`make reference` writes it into docs/features.md. In the sources, OVNK is ovn-kubernetes, whose Go files
 are under go-controller/pkg, and CNO is OpenShift's cluster-network-operator.
 """
 

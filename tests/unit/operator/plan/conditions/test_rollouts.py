@@ -101,7 +101,7 @@ def test_worst_wait_is_shown_and_the_rest_counted():
     assert condition.reason == "OvnKubeFailing"
     assert condition.message == (
         "4 of 12 pods of ovnkube-node are ready. dpu-0: its ovnkube says so. Fix it. "
-        "The same or something similar is true of dpu-1, dpu-2, dpu-3 and 2 more. 2 others wait for something else."
+        "Also affected: dpu-1, dpu-2, dpu-3 and 2 more. 2 others wait for something else."
     )
 
 

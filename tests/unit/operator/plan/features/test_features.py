@@ -17,7 +17,6 @@ from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION
 from tests.unit.operator.plan.worlds import changed, example_infra, example_tenant, has_problem_and_hint
 from tests.unit.operator.stage import network_attachment
 from tests.unit.operator.worlds import healthy
-from tools import feature_table
 
 HOST = "dpu-host-0"
 
@@ -228,8 +227,3 @@ def test_table_is_well_formed():
         releases = [each.since for each in feature.support]
         assert releases == sorted(set(releases))
         assert all(each.source for each in feature.support)
-
-
-def test_documented_table_is_current():
-    page = feature_table.PAGE.read_text(encoding="utf-8")
-    assert page == feature_table.updated(page), "run `python -m tools.feature_table`"
