@@ -59,7 +59,7 @@ def _tenant_roles():
     """Yield the RBAC for the newest tenants and for the oldest, which need the most. One node represents all hosts."""
     for release in ("", "4.13"):
         yield from printed(release, HOSTS[:1], card_macs=True, maintenance=True, taints=True)
-    yield from yamlfiles.everything(directories.REPOSITORY / "charts/gitops/tenant/hosts.yaml")
+    yield from yamlfiles.everything(directories.REPOSITORY / "examples/gitops/tenant/hosts.yaml")
 
 
 _UNSEEN_FOR_HOSTS = {

@@ -30,7 +30,7 @@ from tools.lab.stage import CONFIG, config, manifests
 from tools.lab.tenant.credentials import HOSTS, NAMESPACE, OPERATOR, PODS, mint
 from tools.programs import binaries, directories
 
-GIT = directories.REPOSITORY / "charts" / "gitops"
+GIT = directories.REPOSITORY / "examples" / "gitops"
 ROLLED_OUT = "HostsRolledOut"
 FIRST, SECOND, THIRD = HOSTS
 WRITES = ("create", "patch", "update", "delete")

@@ -39,6 +39,11 @@ def test_chart_passes_lint(helm):
     assert "0 chart(s) failed" in helm("lint", "--strict", str(CHARTS))
 
 
+def test_example_values_are_accepted(helm):
+    made = rendered(helm, "--values", str(CHARTS.parents[1] / "examples/helm-values.yaml"))
+    assert "PrometheusRule" in {item["kind"] for item in made}
+
+
 @pytest.mark.parametrize("namespace", [RELEASE, "elsewhere"])
 def test_crd_and_rbac_match_plain_manifests(helm, namespace):
     made = known(rendered(helm, namespace=namespace))

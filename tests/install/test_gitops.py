@@ -1,4 +1,4 @@
-"""The example in charts/gitops: it is current, and its health check for Argo CD follows the conditions."""
+"""The example in examples/gitops: it is current, and its health check for Argo CD follows the conditions."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from dpu_operator import cli
 from tools.lab.stage import config
 from tools.programs import binaries, debs, directories
 
-GIT = directories.REPOSITORY / "charts" / "gitops"
+GIT = directories.REPOSITORY / "examples" / "gitops"
 BINDINGS = ("ClusterRoleBinding", "RoleBinding")
 
 

@@ -135,7 +135,7 @@ def test_operator_hands_over_verifies_and_takes_back(site):
     resolver = site.worker.sandbox(ON_WORKER)
     site.host.name_server = site.worker.name_server = resolver.address
     cluster.lab.credentials.install(nodes=())
-    for item in yamlfiles.everything(directories.REPOSITORY / "charts/gitops/tenant/hosts.yaml"):
+    for item in yamlfiles.everything(directories.REPOSITORY / "examples/gitops/tenant/hosts.yaml"):
         cluster.tenant.apply(item)
     with name_server(resolver.pid, lambda name: cluster_ip(site, name)):
         roll_out(names=[HOST])

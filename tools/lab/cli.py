@@ -67,7 +67,7 @@ def parser() -> argparse.ArgumentParser:
     up = verbs.add_parser("up", help="start the lab; it keeps running until `dpu-lab down`")
     up.add_argument("--infra-only", action="store_true", help="do not start a tenant cluster")
     up.add_argument(
-        "--operator", action="store_true", help="also run the operator for the tenant, to try docs/hosts.md"
+        "--operator", action="store_true", help="also run the operator for the tenant, as in docs/quickstart.md"
     )
     up.add_argument(
         "--hosts", type=int, choices=range(len(DPUS), MOST_HOSTS + 1), default=len(DPUS), metavar="NUMBER",
@@ -174,7 +174,7 @@ def up(args: argparse.Namespace) -> int:
         "stop it with `dpu-lab down`."
     )
     if args.operator:
-        print(f"To run the commands in docs/hosts.md:\n  cd {folder}\n  export KUBECONFIG={lab.infra.admin_kubeconfig}")
+        print(f"To run the manual's commands:\n  cd {folder}\n  export KUBECONFIG={lab.infra.admin_kubeconfig}")
     return 0
 
 

@@ -73,7 +73,7 @@ def by_operator(*, size: int, reboot_seconds: float, rest_seconds: float) -> tup
 
 
 def _roll_out(environment: Environment, size: int, rest_seconds: float) -> Raw:
-    for item in yamlfiles.everything(directories.REPOSITORY / "charts/gitops/tenant/hosts.yaml"):
+    for item in yamlfiles.everything(directories.REPOSITORY / "examples/gitops/tenant/hosts.yaml"):
         if name_of(item).startswith("dpu-operator-hosts"):  # the permissions; `_prepare` has applied the settings
             environment.tenant.admin.apply(item)
     names = [f"dpu-host-{index}" for index in range(size)]

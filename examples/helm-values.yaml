@@ -1,0 +1,10 @@
+# Pass this file to Helm with --values, and the two images with --set.
+
+# Also label the operator's namespace with openshift.io/cluster-monitoring=true.
+monitoring: true
+dashboards:
+  console: true
+
+# A DPU can't give itself this label, so a compromised one can't attract the operator's pod.
+nodeSelector:
+  node-role.kubernetes.io/control-plane: ""

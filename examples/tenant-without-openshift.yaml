@@ -1,0 +1,16 @@
+# For an operator that is installed with hostConfiguration=DaemonSet. The DPUs are the Nodes with the label
+# node-role.kubernetes.io/dpu.
+apiVersion: dpu.openshift.io/v1
+kind: OVNKubeConfig
+metadata:
+  name: cluster
+  namespace: tenant-1
+spec:
+  poolName: dpu
+  kubeConfigFile: tenant-kubeconfig
+  nodeKubeConfigFile: tenant-kubeconfig-dpus
+  hostConfig:
+    # The bridge that has the uplink on NVIDIA's operating system.
+    bridge: ovsbr1
+    # The agent starts after the network, so it has to interrupt the link to change the card's mode.
+    maxDisruption: LinkFlap

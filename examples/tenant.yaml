@@ -1,0 +1,14 @@
+# `dpu-operator add-tenant -f` creates this resource, with its namespace and both Secrets.
+apiVersion: dpu.openshift.io/v1
+kind: OVNKubeConfig
+metadata:
+  name: cluster
+  namespace: tenant-1
+spec:
+  poolName: dpu                               # the MachineConfigPool of the DPUs
+  kubeConfigFile: tenant-kubeconfig           # Secrets with the operator's and the DPUs'
+  nodeKubeConfigFile: tenant-kubeconfig-dpus  # credentials for the tenant
+  maintenance:
+    taintHosts: Enabled                       # no new pods on a host while its DPU is down
+  hosts:
+    names: [dpu-host-0, dpu-host-1, dpu-host-2]

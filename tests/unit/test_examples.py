@@ -1,0 +1,38 @@
+"""The files in examples/ are valid and listed. tests/install has those for Helm and for Git."""
+
+import pytest
+
+from dpu_operator import cli
+from dpu_operator.hosts.plan.virtual_functions import build_patch
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
+from tests import libyaml as yaml
+from tests.unit.docpages import ROOT, blocks, page
+from tools import yamlfiles
+
+EXAMPLES = ROOT / "examples"
+
+
+def test_every_example_is_listed():
+    index = (EXAMPLES / "README.md").read_text()
+    assert [path.name for path in EXAMPLES.iterdir() if f"({path.name})" not in index] == ["README.md"]
+
+
+@pytest.mark.parametrize("path", sorted(EXAMPLES.glob("tenant*.yaml")), ids=lambda path: path.name)
+def test_resource_renders(path, capsys):
+    assert cli.main(["render", "-f", str(path)]) == 0
+    assert "kind: DaemonSet" in capsys.readouterr().out
+
+
+def test_readme_and_tutorial_show_the_examples():
+    pool, *resource = [text.split("EOF\n")[1] for _, text in blocks(page("tutorial.md")) if "<<EOF" in text]
+    assert yamlfiles.everything(EXAMPLES / "pool.yaml") == [yaml.safe_load(pool)]
+    for shown in ("".join(resource), dict(blocks((ROOT / "README.md").read_text()))["yaml"]):
+        assert yamlfiles.everything(EXAMPLES / "tenant.yaml") == [yaml.safe_load(shown)]
+
+
+def test_workload_has_what_the_command_would_add():
+    deployment, _ = yamlfiles.everything(EXAMPLES / "workload.yaml")
+    plain = deployment | {"spec": {"template": {"spec": {"containers": [{"name": "web"}]}}}}
+    template = deployment["spec"]["template"]
+    del template["metadata"]["labels"], template["spec"]["containers"][0]["image"]
+    assert build_patch(plain, (DPU_HOST_LABEL, ""))["spec"]["template"] == template
