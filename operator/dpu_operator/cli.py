@@ -10,7 +10,7 @@ from dpu_operator.commands.check import arguments as check
 from dpu_operator.commands.delete_all import arguments as delete_all
 from dpu_operator.commands.gather import arguments as gather
 from dpu_operator.commands.hosts import arguments as hosts
-from dpu_operator.commands.hosts import released as released_hosts
+from dpu_operator.commands.hosts import superseded_flags
 from dpu_operator.commands.render import arguments as render
 from dpu_operator.commands.run import arguments as run
 from dpu_operator.commands.status import arguments as status
@@ -58,7 +58,7 @@ def _command(argv: Sequence[str] | None) -> int:
 
 def _parse(argv: Sequence[str]) -> argparse.Namespace:
     hidden = completion.NAMES_COMMAND in argv[:1]
-    return _parser(host_flags=released_hosts.is_used(argv), hidden=hidden).parse_args(argv)
+    return _parser(host_flags=superseded_flags.is_used(argv), hidden=hidden).parse_args(argv)
 
 
 def _parser(*, host_flags: bool = False, hidden: bool = False) -> argparse.ArgumentParser:
@@ -71,7 +71,7 @@ def _parser(*, host_flags: bool = False, hidden: bool = False) -> argparse.Argum
     parser.add_argument("--version", action="version", version=f"dpu-operator {__version__}")
     parser.add_argument("--debug", action="store_true", help="show a traceback with an error")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
-    of_hosts = released_hosts if host_flags else hosts
+    of_hosts = superseded_flags if host_flags else hosts
     for command in (run, render, check, status, gather, add_tenant, tenant_rbac, of_hosts, verify, delete_all):
         command.add(commands)
     completion.add(commands, parser)

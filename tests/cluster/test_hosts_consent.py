@@ -5,9 +5,9 @@ import yaml
 
 from dpu_operator import cli
 from dpu_operator.commands.tenant_rbac.identity_policy import SHUT_OUT
-from dpu_operator.hosts.plan.admission import impersonation_rules
+from dpu_operator.hosts.plan.impersonation import impersonation_rules
 from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
-from dpu_operator.hosts.verify import plan as verification
+from dpu_operator.hosts.verify import probe_objects
 from tests.cluster.test_spec_hosts import GIT
 from tools import yamlfiles
 from tools.lab.cluster.client import ApiError, Client, kind_of, name_of, namespace_of
@@ -28,7 +28,7 @@ def account(running_lab):
     workers.install(admin, HOSTS)
     labels = {"node-role.kubernetes.io/control-plane": ""}
     admin.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": MASTER, "labels": labels}})
-    admin.apply(verification.namespace({}, PROBES))
+    admin.apply(probe_objects.namespace({}, PROBES))
     for space in (PROBES, "kube-system"):  # this tenant has no controllers
         admin.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": space}})
     for item in granted:
@@ -71,7 +71,7 @@ def create(api_version, kind, namespace, name="x", **content):
 
 
 def probes_namespace(name="dpu-verify-1", labels=None):
-    return "POST", "v1/Namespace", None, None, verification.namespace(labels or {}, name)
+    return "POST", "v1/Namespace", None, None, probe_objects.namespace(labels or {}, name)
 
 
 def pod(namespace, **spec):

@@ -12,8 +12,8 @@ from contextlib import contextmanager
 import pytest
 
 from dpu_operator import cli
-from dpu_operator.hosts.plan.admission import admitted_hosts
-from dpu_operator.hosts.verify.plan import LABEL
+from dpu_operator.hosts.plan.impersonation import admitted_hosts
+from dpu_operator.hosts.verify.probe_objects import LABEL
 from dpu_operator.plan.nodes.host_label import FAILURE
 from tests.cluster import health
 from tests.cluster.test_conditions import report

@@ -7,7 +7,7 @@ import secrets
 import pytest
 import pytest_asyncio
 
-from dpu_operator.hosts.verify import admission, plan, traffic
+from dpu_operator.hosts.verify import admission, probe_objects, traffic
 from dpu_operator.hosts.verify.diagnosis import traffic_lines
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
@@ -17,7 +17,7 @@ from tools.lab.cluster import client
 from tools.programs.waiting import eventually
 
 POLICIES = "admissionregistration.k8s.io/v1"
-LAYOUT = plan.Participants(
+LAYOUT = probe_objects.Participants(
     "host", "192.0.2.1", "", "worker", "192.0.2.2", "other", frozenset({"host", "other"}), "ovnkube"
 )
 

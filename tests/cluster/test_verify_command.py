@@ -8,7 +8,7 @@ import sys
 import pytest
 import yaml
 
-from dpu_operator.hosts.verify.plan import LABEL
+from dpu_operator.hosts.verify.probe_objects import LABEL
 from tools.lab.stage import config
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs.waiting import eventually

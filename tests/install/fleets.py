@@ -10,10 +10,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from dpu_operator.hosts.plan.agenda import Agenda
 from dpu_operator.hosts.plan.schedule import Direction
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.survey import Survey
+from dpu_operator.hosts.plan.spec_diff import SpecDiff
+from dpu_operator.hosts.plan.status_report import StatusBuilder
 from dpu_operator.model.clusters import LinkState
 from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
@@ -87,7 +87,7 @@ class Tenant:
                 if minutes <= long
             }
             counts = dataclasses.replace(plan.counts, heard=last_report, unwell=unhealthy)
-            moved = Agenda(Survey(HostsSettings(), done=dict.fromkeys("abc", Direction.HAND_OVER))).report()
+            moved = StatusBuilder(SpecDiff(HostsSettings(), done=dict.fromkeys("abc", Direction.HAND_OVER))).report()
             adjusted = dataclasses.replace(plan, counts=counts, host_work=HostWork(waiting=waiting), hosts=moved)
             done = int(4 * (MINUTES - minutes))
             failed = int(2 * max(0, self.since - minutes)) if plan is after else 0

@@ -7,10 +7,10 @@ import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-from dpu_operator.hosts.plan.agenda import Agenda
 from dpu_operator.hosts.plan.schedule import Direction, Move
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.survey import Survey
+from dpu_operator.hosts.plan.spec_diff import SpecDiff
+from dpu_operator.hosts.plan.status_report import StatusBuilder
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.plan import with_hosts
@@ -185,8 +185,8 @@ CASES = {
 
 
 ROLLOUTS = {
-    case: Agenda(
-        Survey(HostsSettings(), (Move("dpu-host-0", Direction.HAND_OVER, under_way=True, failure=failure),))
+    case: StatusBuilder(
+        SpecDiff(HostsSettings(), (Move("dpu-host-0", Direction.HAND_OVER, under_way=True, failure=failure),))
     ).report()
     for case, failure in (("a hand-over has failed", "No traffic."), ("a hand-over is in progress", ""))
 }

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from dpu_operator.hosts.verify import offload, plan
+from dpu_operator.hosts.verify import offload, probe_objects
 from tests.ovn.probe_pods import name_server
 from tests.ovn.real.cluster import DPU, HOST
 from tests.ovn.real.network import ip
@@ -34,7 +34,9 @@ def failed_checks(site):
 
 
 def wait_for_cleanup(site):
-    site.wait(lambda: not site.cluster.tenant.list("v1/Namespace", labels=plan.LABEL), "the namespace to be deleted")
+    site.wait(
+        lambda: not site.cluster.tenant.list("v1/Namespace", labels=probe_objects.LABEL), "the namespace to be deleted"
+    )
 
 
 def cluster_ip(site, name):
@@ -71,7 +73,7 @@ def default_deny(site):
     tenant = site.cluster.tenant
 
     def generate():
-        (space,) = eventually(lambda: tenant.list("v1/Namespace", labels=plan.LABEL), "the namespace")
+        (space,) = eventually(lambda: tenant.list("v1/Namespace", labels=probe_objects.LABEL), "the namespace")
         metadata = {"name": "default-deny", "namespace": space["metadata"]["name"]}
         spec = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
         tenant.create(

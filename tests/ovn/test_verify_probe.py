@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from dpu_operator.hosts.verify import plan, traffic
+from dpu_operator.hosts.verify import probe_objects, traffic
 from dpu_operator.hosts.verify.diagnosis import Traffic, traffic_lines
 from tests.ovn.pod import Machine
 from tests.ovn.probe_pods import Probe, name_server
@@ -16,7 +16,7 @@ from tests.ovn.real.workload import fetch_name
 from tools.programs.waiting import eventually
 
 HOST, WORKER, UNUSED = "192.0.2.31", "192.0.2.21", "192.0.2.99"
-LAYOUT = plan.Participants("host", HOST, "", "worker", WORKER, other_host="", served=frozenset(), image="")
+LAYOUT = probe_objects.Participants("host", HOST, "", "worker", WORKER, other_host="", served=frozenset(), image="")
 
 
 @pytest.fixture
@@ -29,7 +29,7 @@ def switch(tmp_path, usr):
 @pytest.fixture
 def verify(switch, tmp_path, usr, monkeypatch):
     """Start the servers. Return a function that runs the clients, and returns the message of each failed check."""
-    monkeypatch.setattr(plan, "RETRY_SECONDS", 1)
+    monkeypatch.setattr(probe_objects, "RETRY_SECONDS", 1)
     source, machines = traffic.probe_source(), {}
 
     def start(pod):
@@ -37,10 +37,14 @@ def verify(switch, tmp_path, usr, monkeypatch):
         stack.callback(probe.stop)
         return probe
 
-    def run(*, cluster_ip=WORKER, node_port=plan.PORT, layout=LAYOUT):
-        addresses = {plan.WORKER_SERVER: WORKER}
-        targets = {"cluster_ip": cluster_ip, "node_port": node_port, "existing": {"a/up": plan.PORT, "a/down": 30001}}
-        pods = plan.clients(layout, source, space="s", addresses=addresses, **targets)
+    def run(*, cluster_ip=WORKER, node_port=probe_objects.PORT, layout=LAYOUT):
+        addresses = {probe_objects.WORKER_SERVER: WORKER}
+        targets = {
+            "cluster_ip": cluster_ip,
+            "node_port": node_port,
+            "existing": {"a/up": probe_objects.PORT, "a/down": 30001},
+        }
+        pods = probe_objects.clients(layout, source, space="s", addresses=addresses, **targets)
         results = {}
         for probe in [start(pod) for pod in pods]:
             assert probe.process.wait(60) == 0
@@ -54,9 +58,9 @@ def verify(switch, tmp_path, usr, monkeypatch):
             switch.plug_in(machine, "eth0", name)
             configure_address(machine, "eth0", address)
         stack.enter_context(name_server(machines["worker"].pid, {"worker-server.s.svc.cluster.local": WORKER}.get))
-        for pod in plan.servers(LAYOUT, source, cluster_ip=WORKER):
+        for pod in probe_objects.servers(LAYOUT, source, cluster_ip=WORKER):
             start(pod)
-        eventually(lambda: all("server" in fetch_name(switch.pid, each, plan.PORT) for each in (HOST, WORKER)))
+        eventually(lambda: all("server" in fetch_name(switch.pid, each, probe_objects.PORT) for each in (HOST, WORKER)))
         yield run
 
 

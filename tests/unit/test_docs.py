@@ -16,7 +16,7 @@ from dpu_agent.model.reasons import Reason
 from dpu_operator import cli
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.prerequisites import unchecked_lines
-from dpu_operator.hosts.plan import agenda
+from dpu_operator.hosts.plan import status_report
 from dpu_operator.model import objects
 from dpu_operator.plan.conditions import host_taints_applied
 from dpu_operator.plan.conditions import tenant_credentials_valid as credentials
@@ -294,7 +294,7 @@ def rendered(tmp_path_factory):
 
 def test_condition_table_is_complete(rendered):
     table = [code_spans(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
-    optional = (agenda.TYPE, host_taints_applied.TYPE)
+    optional = (status_report.TYPE, host_taints_applied.TYPE)
     assert sorted(table) == sorted([*optional, *(condition["type"] for condition in rendered["conditions"])])
     assert {16: "Sixteen"}[len(table)] in (ROOT / "README.md").read_text()
 

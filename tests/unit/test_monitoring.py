@@ -7,9 +7,9 @@ from functools import cache
 
 import pytest
 
-from dpu_operator.hosts.plan.agenda import Agenda
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.survey import Survey
+from dpu_operator.hosts.plan.spec_diff import SpecDiff
+from dpu_operator.hosts.plan.status_report import StatusBuilder
 from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
 from tests import libyaml as yaml
@@ -31,7 +31,7 @@ def families():
     expiring(world)
     first_node(world, **{"dpu.openshift.io/tenant-node": "", "dpu.openshift.io/agent-time": "2026-01-01T00:00:00Z"})
     waiting = HostWork(waiting={("dpu-0", "dpu-host-0"): dt.datetime(2026, 1, 1, tzinfo=dt.UTC)})
-    plan = dataclasses.replace(world.plan(), host_work=waiting, hosts=Agenda(Survey(HostsSettings())).report())
+    plan = dataclasses.replace(world.plan(), host_work=waiting, hosts=StatusBuilder(SpecDiff(HostsSettings())).report())
     faulty = card(fatal=True, outbound=(9, 0), p1="down")
     functions = faulty.functions + card(silent=True).functions
     node = node_with(dataclasses.replace(faulty, functions=functions, pod_functions=1), NOW)

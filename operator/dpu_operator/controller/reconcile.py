@@ -23,7 +23,7 @@ from dpu_operator.apply.token_renewer import TokenRenewer
 from dpu_operator.controller.planner import Planner
 from dpu_operator.controller.wakeups import Gaps, Wakeups
 from dpu_operator.hosts.observer import OperatorsView
-from dpu_operator.hosts.worker import HostsWorker
+from dpu_operator.hosts.operator_loop import HostsWorker
 from dpu_operator.kube.client import ApiError, ClusterError
 from dpu_operator.kube.throttle import Throttle
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey

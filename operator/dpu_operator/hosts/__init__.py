@@ -1,9 +1,10 @@
 """Prepares a tenant's hosts for their DPUs, and hands them over or takes them back.
 
-`observe` reads the tenant, and `plan` computes objects, checks and steps without any I/O. `plan.schedule` decides which
-host may start, and `transition` carries out the steps for one host. `observer` gives all of them one shared view of the
-clusters, so that the number of requests grows only linearly with the number of hosts.
+`observer` gives all hosts one shared view of both clusters, so that the number of requests grows only linearly with the
+number of hosts. `tenant_reader`, `readiness_reader` and `inventory` each read one part of the tenant. `plan` computes
+objects, checks and steps without any I/O. `plan.schedule` decides which host may start, and `transition` carries out
+the steps for one host.
 
-Two loops run that code. `rollout` is that of a command, and ends when its hosts have moved. `maintainer` is that of the
-operator: it keeps the hosts as `spec.hosts` describes them, and `worker` runs it beside the reconcile loop.
+Two loops run that code. `command_loop` exits when the command's hosts have moved. `operator_loop` runs beside the
+reconcile loop and repeats `operator_pass`, which keeps the hosts as `spec.hosts` describes them.
 """

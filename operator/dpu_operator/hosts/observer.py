@@ -10,10 +10,14 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, aclosing
 from typing import Protocol
 
-from dpu_operator.hosts import host_readiness
+from dpu_operator.hosts import readiness_reader
 from dpu_operator.hosts.inventory import InventoryReader
 from dpu_operator.hosts.model import Inventory, Readiness
-from dpu_operator.hosts.observe import (
+from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
+from dpu_operator.hosts.plan.names import MANAGER, POOL_REF
+from dpu_operator.hosts.plan.observation import Observation
+from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL
+from dpu_operator.hosts.tenant_reader import (
     CARDS,
     HOST_OBJECTS,
     LABELLED,
@@ -24,10 +28,6 @@ from dpu_operator.hosts.observe import (
     read_tenant,
     tenant_keys,
 )
-from dpu_operator.hosts.plan.names import MANAGER, POOL_REF
-from dpu_operator.hosts.plan.observation import Observation
-from dpu_operator.hosts.plan.state import HostState, ServingDpu
-from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL
 from dpu_operator.hosts.verify.verifier import Verifier
 from dpu_operator.hosts.watched_list import WatchedList
 from dpu_operator.kube.access import Access
@@ -180,7 +180,7 @@ class Observer:
             raise TypeError("a hand-over needs the infra cluster")
         client = self._infra.client
         with user_errors(client.access, "read secrets and leases"):
-            infra, readiness = await host_readiness.observe(client, self.tenant, dpu.infra, host, inventory)
+            infra, readiness = await readiness_reader.observe(client, self.tenant, dpu.infra, host, inventory)
         return dataclasses.replace(dpu, infra=infra), readiness
 
     async def verify(self, seen: Observation, host: str, labels: Mapping[str, str]) -> list[CheckLine]:

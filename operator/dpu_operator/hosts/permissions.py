@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from dpu_operator.hosts import inventory
-from dpu_operator.hosts.observe import HOST_OBJECTS, OPTIONAL
-from dpu_operator.hosts.plan.admission import ROLE_REF
+from dpu_operator.hosts.plan.impersonation import ROLE_REF
 from dpu_operator.hosts.plan.names import HOSTS_REF
+from dpu_operator.hosts.tenant_reader import HOST_OBJECTS, OPTIONAL
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.model import kinds

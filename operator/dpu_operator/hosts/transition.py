@@ -15,14 +15,14 @@ from dpu_operator.apply.eviction import EvictionState, evict
 from dpu_operator.hosts.model import Readiness
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import hand_over, steps, take_back
-from dpu_operator.hosts.plan.agenda import MESSAGE_LIMIT
 from dpu_operator.hosts.plan.checks import preflight
 from dpu_operator.hosts.plan.checks.placement import Placement, is_accepted, option_for
+from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import replacements
 from dpu_operator.hosts.plan.schedule import recorded_time
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.state import HostState
+from dpu_operator.hosts.plan.status_report import MESSAGE_LIMIT
 from dpu_operator.hosts.plan.steps import Action, Phase, Step, Verify, Wait, pod_name, remaining
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import cancel_and_wait, map_concurrently

@@ -31,7 +31,7 @@ def printed(
     """Return the objects that `dpu-operator tenant-rbac` prints for these options and this `tenantNamespace`."""
     # Import late: the operator's libraries are slow to load, and most lab commands do not need them.
     from dpu_operator.commands.files.resource_file import load_config
-    from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
+    from dpu_operator.commands.tenant_rbac import rbac_objects
     from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
 
     config = load_config(EXAMPLE)
@@ -39,7 +39,7 @@ def printed(
         config["spec"]["tenantNamespace"] = tenant_namespace
     if options.pop("taints", False):
         config["spec"]["maintenance"] = {"taintHosts": "Enabled"}
-    return tenant_rbac.objects(build_purpose(config, release, nodes, **options))
+    return rbac_objects.objects(build_purpose(config, release, nodes, **options))
 
 
 class TenantCredentials:

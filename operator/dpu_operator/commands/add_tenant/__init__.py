@@ -1,6 +1,6 @@
 """`dpu-operator add-tenant`: sets up a tenant in both clusters, or renews its tokens and admits new hosts.
 
-`observe` reads both clusters as their administrators, `plan` computes the objects and the checks from that without any
+`observe` reads both clusters as their administrators, `desired_state` computes the objects and the checks without any
 I/O, and `add_tenant` shows them and writes. The objects are those of the manual steps, so the two ways can be mixed.
 `admission` decides which hosts the DPUs may act for, and `endpoint` what the Secrets contain beside a token.
 """

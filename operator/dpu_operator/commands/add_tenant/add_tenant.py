@@ -5,7 +5,15 @@ import dataclasses
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from dpu_operator.commands.add_tenant import choices, endpoint, kubeconfigs, observe, plan, resource, revocation
+from dpu_operator.commands.add_tenant import (
+    choices,
+    desired_state,
+    endpoint,
+    kubeconfigs,
+    observe,
+    resource,
+    revocation,
+)
 from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
 from dpu_operator.commands.add_tenant.options import SetupOptions
@@ -14,8 +22,8 @@ from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.prompt import is_unattended, require_confirmation
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.hosts.plan.admission import admitted_hosts
 from dpu_operator.hosts.plan.changes import NeededChange, changes
+from dpu_operator.hosts.plan.impersonation import admitted_hosts
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import server_url
 from dpu_operator.kube.client import Cluster, ClusterError
@@ -61,7 +69,7 @@ class _Work:
     """Everything that the command would do. It is empty if a prerequisite is missing."""
 
     checks: list[CheckLine]
-    setup: plan.Setup | None = None
+    setup: desired_state.Setup | None = None
     in_tenant: tuple[NeededChange, ...] = ()
     in_infra: tuple[NeededChange, ...] = ()
     credentials: tuple[_Credential, ...] = ()
@@ -112,17 +120,17 @@ def main(options: SetupOptions) -> int:
 
 
 async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, options: SetupOptions) -> _Work:
-    accounts, namespace = plan.accounts(stated), config["metadata"]["namespace"]
+    accounts, namespace = desired_state.accounts(stated), config["metadata"]["namespace"]
     server = server_url(options.server) if options.server else None
     given_ca = _read_ca(Path(options.certificate_authority)) if options.certificate_authority else ""
     async with Cluster(infra, manager=MANAGER) as infra_client, Cluster(tenant) as tenant_client:
         clusters = await observe.read_clusters(infra_client, tenant_client, config, rebuilt=options.rebuilt)
-        if plan.blockers(clusters):
-            return _Work(plan.checks(clusters))
+        if desired_state.blockers(clusters):
+            return _Work(desired_state.checks(clusters))
         tokens = {name: choices.choose_token(options, clusters.infra, name) for name in accounts}
         dpus = choices.choose_for_dpus(options, clusters.infra, node_identity=clusters.uses_identity)
         renewed = any(each.renewed for each in tokens.values())
-        setup = plan.setup(stated, clusters, _consent(options, clusters), token_renewal=renewed)
+        setup = desired_state.setup(stated, clusters, _consent(options, clusters), token_renewal=renewed)
         with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
             in_tenant = await _changes(tenant_client, setup.in_tenant)
         with user_errors(infra, INFRA_PERMISSIONS):
@@ -142,7 +150,7 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, opti
         credentials.append(_Credential(secret, account, entry, stored, tokens[name]))
         warnings += endpoint.warnings(entry, stored, tenant)
     return _Work(
-        plan.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), changed,
+        desired_state.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), changed,
         warnings=tuple(dict.fromkeys(warnings)), replacement=_replacement(clusters),
         revoke=revoke, shut_out=tuple(options.shut_out), dpus=dpus,
     )  # fmt: skip
@@ -165,7 +173,7 @@ def _read_ca(path: Path) -> str:
         ) from None
 
 
-def _consent(options: SetupOptions, clusters: plan.Clusters) -> Consent:
+def _consent(options: SetupOptions, clusters: desired_state.Clusters) -> Consent:
     """Return the decisions about hosts. Neither an unattended renewal nor a revocation confirms new hosts.
 
     A script can still admit a tenant's first hosts: until then, nothing of the tenant has run on their DPUs.
@@ -181,7 +189,7 @@ def _revokes(options: SetupOptions) -> bool:
     return bool(options.revoke or options.shut_out)
 
 
-def _replacement(clusters: plan.Clusters) -> str:
+def _replacement(clusters: desired_state.Clusters) -> str:
     if not clusters.replaced_id:
         return ""
     hosts = cluster_identity.served_hosts(clusters.infra)
@@ -193,7 +201,7 @@ async def _changes(cluster: Cluster, objects: tuple[Obj, ...]) -> tuple[NeededCh
     return changes(objects, await observe.existing(cluster, [ref_of(obj) for obj in objects]))
 
 
-def _summary(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> Iterator[str]:
+def _summary(work: _Work, setup: desired_state.Setup, infra: Access, tenant: Access) -> Iterator[str]:
     yield f"In the tenant {tenant.host} this"
     yield from (f"  {change}" for change in work.in_tenant)
     if new := setup.admission.new:
@@ -222,7 +230,7 @@ def _summary(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> I
         yield "No DPU has a known host yet. Run this command again when `dpu-operator status` shows their hosts."
 
 
-async def _write(work: _Work, setup: plan.Setup, infra: Access, tenant: Access) -> str:
+async def _write(work: _Work, setup: desired_state.Setup, infra: Access, tenant: Access) -> str:
     """Write everything, and return when the first token expires.
 
     The tokens are tested before they are stored, so that a working Secret is never replaced by a broken one. A DPU is

@@ -7,8 +7,8 @@ as that node's kubelet, and gets the Secrets and tokens of its pods. So a DPU's 
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from dpu_operator.hosts.plan.admission import admitted_hosts
-from dpu_operator.hosts.plan.mapped import Host, find_hosts
+from dpu_operator.hosts.plan.discovery import Host, find_hosts
+from dpu_operator.hosts.plan.impersonation import admitted_hosts
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import labels_of, name_of

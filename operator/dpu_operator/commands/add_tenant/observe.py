@@ -2,7 +2,7 @@
 
 import dataclasses
 
-from dpu_operator.commands.add_tenant.plan import Clusters
+from dpu_operator.commands.add_tenant.desired_state import Clusters
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors

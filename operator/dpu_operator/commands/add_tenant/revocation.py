@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 from dpu_operator.commands.add_tenant.choices import stored_credential
 from dpu_operator.commands.tenant_rbac import identity_policy
-from dpu_operator.commands.tenant_rbac.plan import Purpose
+from dpu_operator.commands.tenant_rbac.rbac_objects import Purpose
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at

@@ -294,9 +294,9 @@ def list_hosts(options: ListOptions) -> int:
 
 
 def prepare(options: PrepareOptions) -> int:
-    from dpu_operator.commands.hosts import hosts  # noqa: PLC0415
+    from dpu_operator.commands.hosts import prepare_hosts  # noqa: PLC0415
 
-    return hosts.main(options)
+    return prepare_hosts.main(options)
 
 
 def move(options: MoveOptions) -> int:

@@ -5,9 +5,9 @@ from pathlib import Path
 
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.commands.hosts import consent
-from dpu_operator.commands.hosts.hosts import protected
+from dpu_operator.commands.hosts import operator_rbac
 from dpu_operator.commands.hosts.options import ManifestsOptions
+from dpu_operator.commands.hosts.prepare_hosts import protected
 from dpu_operator.hosts.plan import tenant_objects, virtual_functions
 from dpu_operator.hosts.plan.account_policies import MATCH_DEFAULTS
 from dpu_operator.hosts.plan.changes import NeededChange
@@ -33,14 +33,16 @@ def main(options: ManifestsOptions) -> int:
         objects += _settings(options, settings)
         comments += _fields_to_add(options)
     if options.only != "settings":
-        objects += consent.objects(settings, options.host_label[0], _named(settings) if options.named_hosts else ())
+        objects += operator_rbac.objects(
+            settings, options.host_label[0], _named(settings) if options.named_hosts else ()
+        )
         comments += [
             "Apply the bindings last, so that the account never has its permissions without their limits:",
-            f"  {_APPLY} -l '!{consent.BINDING_LABEL}' && {_APPLY}",
+            f"  {_APPLY} -l '!{operator_rbac.BINDING_LABEL}' && {_APPLY}",
         ]
     console.show(*(f"# {line}" for line in comments))
     # Only the bindings may be pruned, which withdraws the consent.
-    kept = (each if consent.BINDING_LABEL in labels_of(each) else protected(each) for each in objects)
+    kept = (each if operator_rbac.BINDING_LABEL in labels_of(each) else protected(each) for each in objects)
     console.show_document("".join(map(as_yaml, kept)))
     return 0
 

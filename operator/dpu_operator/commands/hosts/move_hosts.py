@@ -13,9 +13,9 @@ from dpu_operator.commands.hosts import progress
 from dpu_operator.commands.hosts.options import MoveOptions
 from dpu_operator.commands.hosts.output import HostsOutput
 from dpu_operator.hosts import observer
+from dpu_operator.hosts.command_loop import Rollout, Status
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.rollout import Rollout, Status
 from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, HostFailure, Transition, check_all
 from dpu_operator.model.prose import listed, natural
 from dpu_shared import console

@@ -5,9 +5,9 @@ import shlex
 from collections.abc import Sequence
 
 from dpu_operator.commands.hosts.options import MoveOptions
+from dpu_operator.hosts.command_loop import Rollout
 from dpu_operator.hosts.plan.checks.result import grouped
-from dpu_operator.hosts.plan.standing import describe
-from dpu_operator.hosts.rollout import Rollout
+from dpu_operator.hosts.plan.list_entry import describe
 from dpu_operator.hosts.transition import Transition
 from dpu_operator.model.checks import CheckResult
 from dpu_operator.model.kinds import Obj

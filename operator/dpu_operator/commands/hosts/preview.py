@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator
 from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.hosts.options import PreviewOptions
-from dpu_operator.hosts import maintainer, observer
+from dpu_operator.hosts import observer, operator_pass
 from dpu_operator.hosts.plan.account_policies import USER
-from dpu_operator.hosts.plan.agenda import Agenda, PassResult
 from dpu_operator.hosts.plan.schedule import Direction, Move
 from dpu_operator.hosts.plan.settings import HostsSettings
+from dpu_operator.hosts.plan.status_report import PassResult, StatusBuilder
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.user_errors import user_errors
@@ -30,7 +30,7 @@ def main(options: PreviewOptions) -> int:
     if problem := HostsSettings.from_spec(config["spec"]).problem:
         raise UserError(problem, "")
     found = asyncio.run(_check(config, tenant, infra_access(options)))
-    moves, done = found.moves, len(found.survey.done)
+    moves, done = found.moves, len(found.diff.done)
     if options.output == "json":
         hosts = [{"name": e.host, "action": e.direction, "waits": bool(e.held), "message": _describe(e)} for e in moves]
         checks = [{"result": each.result, "message": each.message, "names": each.hosts} for each in found.checks]
@@ -46,7 +46,7 @@ def main(options: PreviewOptions) -> int:
     return 0
 
 
-async def _check(config: Obj, tenant: Access, infra: Access) -> Agenda:
+async def _check(config: Obj, tenant: Access, infra: Access) -> StatusBuilder:
     """Run the checks that the operator runs while it is paused."""
     async with (
         observer.connect(config, tenant, infra, preview=True) as clusters,
@@ -54,15 +54,15 @@ async def _check(config: Obj, tenant: Access, infra: Access) -> Agenda:
     ):
         seen = await clusters.observe()
         kept = [line async for line in _kept_fields(infra, config)]
-        found, needed = maintainer.plan(seen)
-        checked = await maintainer.run_checks(
-            clusters, account, found, maintainer.checked_moves(found, seen, held=True)
+        found, needed = operator_pass.plan(seen)
+        checked = await operator_pass.run_checks(
+            clusters, account, found, operator_pass.checked_moves(found, seen, held=True)
         )
-    if unchecked := [e for lines in checked.values() for e in lines if e.name == maintainer.UNCHECKED]:
+    if unchecked := [e for lines in checked.values() for e in lines if e.name == operator_pass.UNCHECKED]:
         raise UserError(unchecked[0].message, "")
     # What is pending now, such as the admission, would be done by the time that a host starts.
     checks = {host: [e for e in lines if e.result is not CheckResult.PENDING] for host, lines in checked.items()}
-    return Agenda(found, PassResult(checks={**needed.drift, **checks, "": [*kept, *needed.drift[""]]}))
+    return StatusBuilder(found, PassResult(checks={**needed.drift, **checks, "": [*kept, *needed.drift[""]]}))
 
 
 async def _kept_fields(infra: Access, config: Obj) -> AsyncIterator[CheckLine]:

@@ -6,7 +6,7 @@ import sys
 import textwrap
 from collections.abc import Callable, Iterator, Sequence
 
-from dpu_operator.hosts.rollout import Rollout, Status
+from dpu_operator.hosts.command_loop import Rollout, Status
 from dpu_operator.hosts.transition import Transition
 from dpu_shared import console
 from dpu_shared.safe_text import printable

@@ -9,8 +9,8 @@ from dpu_operator.commands.common.options import TenantOptions
 from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.options import WorkloadOptions
+from dpu_operator.hosts.plan.host_state import FULL_OVNKUBE
 from dpu_operator.hosts.plan.names import ADMISSION, MANAGER
-from dpu_operator.hosts.plan.state import FULL_OVNKUBE
 from dpu_operator.hosts.plan.virtual_functions import (
     PRIMARY_LABEL,
     Label,

@@ -8,9 +8,9 @@ from pathlib import Path
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
+from dpu_operator.commands.tenant_rbac import rbac_objects
 from dpu_operator.commands.tenant_rbac.options import RbacOptions
-from dpu_operator.commands.tenant_rbac.plan import NodeRole, Purpose
+from dpu_operator.commands.tenant_rbac.rbac_objects import NodeRole, Purpose
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
@@ -62,7 +62,7 @@ def main(options: RbacOptions) -> int:
         maintenance=options.maintenance,
         token_renewal=options.renewal == "on",
     )
-    objects = tenant_rbac.objects(purpose)
+    objects = rbac_objects.objects(purpose)
     if options.output == "json":
         console.show_json({"apiVersion": "v1", "kind": "List", "items": objects})
     else:

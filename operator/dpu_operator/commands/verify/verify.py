@@ -7,7 +7,7 @@ import sys
 from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.verify.options import VerifyOptions
-from dpu_operator.hosts.verify import plan
+from dpu_operator.hosts.verify import probe_objects
 from dpu_operator.hosts.verify.verifier import PERMISSIONS, Verifier
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
@@ -52,7 +52,7 @@ async def _verify_all(infra: Access, tenant: Access, config: Obj, options: Verif
     async with Cluster(infra) as infra_client, Cluster(tenant) as tenant_client:
         verifier = await _read_clusters(infra_client, tenant_client, config, options)
         for host in options.hosts:
-            plan.choose(verifier.tenant, host)  # reject a misspelled name before any pod is created
+            probe_objects.choose(verifier.tenant, host)  # reject a misspelled name before any pod is created
         for host in dict.fromkeys(options.hosts):
             if sys.stderr.isatty():
                 console.warn(f"Sending traffic from pods on {host} …")
@@ -72,5 +72,5 @@ async def _read_clusters(
         tenant = await snapshot.tenant_cluster(tenant_client, namespace=namespace, card_macs=True)
     snapshot.require_tenant(tenant, infra)
     return Verifier(
-        infra_client, tenant_client, infra, tenant, options.timeout or plan.START_SECONDS, dict(options.label)
+        infra_client, tenant_client, infra, tenant, options.timeout or probe_objects.START_SECONDS, dict(options.label)
     )

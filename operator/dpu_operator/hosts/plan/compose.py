@@ -4,12 +4,12 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from dpu_operator.hosts.model import HostSide
-from dpu_operator.hosts.plan import policies, primary_networks, refusals, tenant_objects, virtual_functions
+from dpu_operator.hosts.plan import primary_networks, refusals, sriov_policies, tenant_objects, virtual_functions
 from dpu_operator.hosts.plan.cards import Port, address_is_elsewhere, find_port, other_mellanox
-from dpu_operator.hosts.plan.mapped import Host, find_hosts
+from dpu_operator.hosts.plan.discovery import Host, find_hosts
+from dpu_operator.hosts.plan.host_state import hosts_using_dpus, network_label
 from dpu_operator.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.ownership import without_claim
-from dpu_operator.hosts.plan.state import hosts_using_dpus, network_label
 from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import NODE, SRIOV_POLICY, Obj
@@ -35,7 +35,7 @@ class HostsPlan:
 
     def objects_for(self, hosts: Collection[str]) -> Iterator[Obj]:
         """Yield the objects without those that only other hosts need."""
-        groups = {policies.group(port) for name, port in self.ports if name in hosts}
+        groups = {sriov_policies.group(port) for name, port in self.ports if name in hosts}
         for each in self.objects:
             if each["kind"] == NODE.kind and name_of(each) not in hosts:
                 continue
@@ -67,7 +67,7 @@ def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False, ne
         return HostsPlan(obstacles=obstacles)
     cards = _Cards(side, hosts, functions)
     forwarding = "" if ip_forwarding else _forwarding_note(side, hosts, cards.ports)
-    left = policies.leftovers(side.policies, side.tenant.nodes, [host.name for host in mapped])
+    left = sriov_policies.leftovers(side.policies, side.tenant.nodes, [host.name for host in mapped])
     objects = (*_shared_objects(side, functions, ip_forwarding=ip_forwarding), *cards.objects())
     return HostsPlan(
         objects=tuple(without_claim(each, side.live) for each in objects),
@@ -157,7 +157,7 @@ class _Cards:
                 self.obstacles.append(too_small)
                 continue
             self.ports[host.name] = port
-            others = policies.existing_policies(host.node, port, side.policies, self.management)
+            others = sriov_policies.existing_policies(host.node, port, side.policies, self.management)
             if isinstance(others, Problem):
                 self.obstacles.append(others)
             elif others:
@@ -171,9 +171,9 @@ class _Cards:
     def objects(self) -> Iterator[Obj]:
         """Yield the labels before the policies, because a policy that selects no node is rejected."""
         for name, port in self.ours.items():
-            yield policies.labelled_node(name, port)
+            yield sriov_policies.labelled_node(name, port)
         for port in sorted(set(self.ours.values()), key=lambda port: (port.name, port.functions)):
-            for_host, for_pods = policies.build_policies(port, self.management, self.functions)
+            for_host, for_pods = sriov_policies.build_policies(port, self.management, self.functions)
             # The webhook rejects ranges that overlap, so the one that shrinks goes first.
-            grows = policies.management_count(self._policies, name_of(for_host)) < self.functions
+            grows = sriov_policies.management_count(self._policies, name_of(for_host)) < self.functions
             yield from (for_pods, for_host) if grows else (for_host, for_pods)

@@ -6,8 +6,8 @@ from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan import virtual_functions
 from dpu_operator.hosts.plan.changes import NeededChange, changes
 from dpu_operator.hosts.plan.compose import HostsPlan
+from dpu_operator.hosts.plan.host_state import network_label
 from dpu_operator.hosts.plan.names import HOSTS_REF, SHARED
-from dpu_operator.hosts.plan.state import network_label
 from dpu_operator.model.kinds import NODE, SRIOV_POLICY
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import listed

@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from dpu_operator.hosts.model import host_problem
 from dpu_operator.hosts.plan import cards, machine_config, pool_limit, steps, workloads
+from dpu_operator.hosts.plan.host_state import FULL_OVNKUBE, KEEP_CORDON, OWN_CHASSIS_ID, HostState, ServingDpu
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, POOL
-from dpu_operator.hosts.plan.state import FULL_OVNKUBE, KEEP_CORDON, OWN_CHASSIS_ID, HostState, ServingDpu
 from dpu_operator.hosts.plan.steps import Action, Phase, Step, Verify, Wait, phase
 from dpu_operator.model.fields import dig, is_ready, list_at, text_at
 from dpu_operator.model.kinds import SRIOV_NODE_STATE, Obj

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator
 
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan import layering
+from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.names import MACHINE_CONFIG_REF, POOL
-from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Action, Step, Wait, node_patch, node_status, quoted
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj

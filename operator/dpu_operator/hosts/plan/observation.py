@@ -7,9 +7,9 @@ from functools import cached_property
 
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan import compose
-from dpu_operator.hosts.plan.mapped import serving_dpus
+from dpu_operator.hosts.plan.discovery import serving_dpus
+from dpu_operator.hosts.plan.host_state import HostState, ServingDpu, network_label
 from dpu_operator.hosts.plan.names import POOL_REF
-from dpu_operator.hosts.plan.state import HostState, ServingDpu, network_label
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import labels_of, text_at
 from dpu_operator.model.kinds import Obj

@@ -7,8 +7,8 @@ node. So no host starts or joins during a pool's update, and the room is counted
 from collections.abc import Iterator, Sequence
 
 from dpu_operator.hosts.plan import layering, machine_config
+from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.names import POOL
-from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Wait
 from dpu_operator.model.fields import annotations_of, dig, labels_of, name_of, text_at
 from dpu_operator.model.kinds import Obj

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 from dpu_operator.hosts.model import HostSide, host_problem
 from dpu_operator.hosts.plan.cards import Port
+from dpu_operator.hosts.plan.host_state import hosts_using_dpus
 from dpu_operator.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF
-from dpu_operator.hosts.plan.state import hosts_using_dpus
 from dpu_operator.hosts.plan.tenant_objects import COUNT_KEY, management_functions
 from dpu_operator.model.fields import labels_of, name_of
 from dpu_operator.model.planned import Problem

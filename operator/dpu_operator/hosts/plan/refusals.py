@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator
 
 from dpu_operator.hosts.model import HostSide, host_problem
-from dpu_operator.hosts.plan.mapped import Host
+from dpu_operator.hosts.plan.discovery import Host
 from dpu_operator.hosts.plan.names import ATTACHMENT_REF, POOL, SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.ownership import is_ours
 from dpu_operator.model.clusters import TenantCluster

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.hosts.plan import pool_limit
+from dpu_operator.hosts.plan.host_state import has_left_own_network
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.state import has_left_own_network
 from dpu_operator.hosts.plan.steps import Wait
 from dpu_operator.model.fields import annotations_of, is_ready, parse_time, text_at
 from dpu_operator.model.kinds import Obj

@@ -8,9 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.hosts.plan import virtual_functions
-from dpu_operator.hosts.plan.names import HOSTS_REF, NETWORK_REF
-from dpu_operator.hosts.plan.ownership import without_claim
-from dpu_operator.hosts.plan.state import (
+from dpu_operator.hosts.plan.host_state import (
     FULL_OVNKUBE,
     KEEP_CORDON,
     MACHINE,
@@ -19,6 +17,8 @@ from dpu_operator.hosts.plan.state import (
     ServingDpu,
     hosts_using_dpus,
 )
+from dpu_operator.hosts.plan.names import HOSTS_REF, NETWORK_REF
+from dpu_operator.hosts.plan.ownership import without_claim
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL, TAINTED_BY, UNSERVED_TAINT

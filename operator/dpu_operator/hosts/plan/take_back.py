@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from dpu_operator.hosts.plan import machine_config, pool_limit, steps, workloads
+from dpu_operator.hosts.plan.host_state import FULL_OVNKUBE, OWN_CHASSIS_ID, REMOVED_CHASSIS_ID, HostState
 from dpu_operator.hosts.plan.names import POOL
-from dpu_operator.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, REMOVED_CHASSIS_ID, HostState
 from dpu_operator.hosts.plan.steps import Action, Phase, Step, Wait, phase
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.shell import quoted

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from dpu_operator.hosts.plan import virtual_functions
+from dpu_operator.hosts.plan.host_state import HostState, daemon_set_of
 from dpu_operator.hosts.plan.names import PODS, PREFIX
-from dpu_operator.hosts.plan.state import HostState, daemon_set_of
 from dpu_operator.hosts.plan.steps import Action, Step, Wait, pod_name
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, text_at
 from dpu_operator.model.kinds import Obj

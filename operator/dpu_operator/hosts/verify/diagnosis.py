@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from dpu_operator.hosts.verify.plan import LABEL, Check, Participants
+from dpu_operator.hosts.verify.probe_objects import LABEL, Check, Participants
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Iterator
 
-from dpu_operator.hosts.verify import plan
-from dpu_operator.hosts.verify.plan import Check
+from dpu_operator.hosts.verify import probe_objects
+from dpu_operator.hosts.verify.probe_objects import Check
 from dpu_operator.kube.client import Cluster
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of
@@ -35,7 +35,7 @@ async def find_suspects(tenant: Cluster, space: str, failed: Collection[str]) ->
 
     suspects = await denying(ADMIN_POLICY)
     # NetworkPolicies add up, and override the baseline. So these matter only if ours was rejected or deleted.
-    if not (await listed(tenant, Ref(NETWORK_POLICY, space, plan.NAME))).objects:
+    if not (await listed(tenant, Ref(NETWORK_POLICY, space, probe_objects.NAME))).objects:
         suspects += await denying(NETWORK_POLICY) + await denying(BASELINE_POLICY)
     suspects += sorted({each for pod in pods for each in _injected_containers(pod)})
     # An EgressFirewall applies to the nodes' addresses, but not to pods and Services.
@@ -56,7 +56,7 @@ def describe_mutations(pod: Obj) -> str:
 
 def _injected_containers(pod: Obj) -> Iterator[str]:
     for container in (*list_at(pod, "spec", "initContainers"), *list_at(pod, "spec", "containers")):
-        if container["name"] != plan.CONTAINER:
+        if container["name"] != probe_objects.CONTAINER:
             yield f"the injected container {container['name']}"
 
 

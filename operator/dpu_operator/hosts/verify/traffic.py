@@ -9,10 +9,10 @@ import secrets
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from importlib import resources
 
-from dpu_operator.hosts.verify import plan, policies
+from dpu_operator.hosts.verify import policies, probe_objects
 from dpu_operator.hosts.verify.admission import POLL_SECONDS, RejectedError, create
 from dpu_operator.hosts.verify.diagnosis import Traffic
-from dpu_operator.hosts.verify.plan import HOST_SERVER, PEER_SERVER, WORKER_SERVER, Participants
+from dpu_operator.hosts.verify.probe_objects import HOST_SERVER, PEER_SERVER, WORKER_SERVER, Participants
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.model.fields import creation_time, dig, list_at, name_of, parse_time, text_at
 from dpu_operator.model.kinds import EVENT, NAMESPACE, NETWORK_POLICY, POD, SERVICE, SERVICE_ACCOUNT, Obj
@@ -27,18 +27,21 @@ async def temporary_namespace(tenant: Cluster, layout: Participants) -> AsyncIte
     """Create a namespace, and delete it after the block, also if the block is cancelled."""
     await _delete_abandoned(tenant)
     # The name is chosen here, so that the namespace can be deleted even if the response to its creation is lost.
-    name = plan.NAMESPACE_PREFIX + secrets.token_hex(4)
+    name = probe_objects.NAMESPACE_PREFIX + secrets.token_hex(4)
     try:
-        await create(tenant, NAMESPACE, None, plan.namespace(layout.labels, name))
+        await create(tenant, NAMESPACE, None, probe_objects.namespace(layout.labels, name))
         yield name
     finally:
         await _delete(tenant, name)
 
 
 async def _delete_abandoned(tenant: Cluster) -> None:
-    limit = tenant.now() - dt.timedelta(seconds=plan.LIFETIME)
-    for each in (await tenant.list(NAMESPACE, label_selector=plan.LABEL))[0]:
-        if name_of(each).startswith(plan.NAMESPACE_PREFIX) and (parse_time(creation_time(each)) or limit) < limit:
+    limit = tenant.now() - dt.timedelta(seconds=probe_objects.LIFETIME)
+    for each in (await tenant.list(NAMESPACE, label_selector=probe_objects.LABEL))[0]:
+        if (
+            name_of(each).startswith(probe_objects.NAMESPACE_PREFIX)
+            and (parse_time(creation_time(each)) or limit) < limit
+        ):
             await _delete(tenant, name_of(each))
 
 
@@ -69,23 +72,25 @@ async def send(tenant: Cluster, space: str, layout: Participants, *, timeout: fl
     """
     probe = probe_source()
     with contextlib.suppress(RejectedError):  # most tenants allow the traffic without it
-        await create(tenant, NETWORK_POLICY, space, plan.network_policy(layout))
+        await create(tenant, NETWORK_POLICY, space, probe_objects.network_policy(layout))
     try:
-        await create(tenant, SERVICE_ACCOUNT, space, plan.service_account(layout))
+        await create(tenant, SERVICE_ACCOUNT, space, probe_objects.service_account(layout))
     except RejectedError:
         layout = dataclasses.replace(layout, account="default")
-    service = await create(tenant, SERVICE, space, plan.service(layout, WORKER_SERVER, "ClusterIP"))
+    service = await create(tenant, SERVICE, space, probe_objects.service(layout, WORKER_SERVER, "ClusterIP"))
     cluster_ip = service["spec"]["clusterIP"]
     node_port, rejection = await _create_node_port(tenant, space, layout)
 
-    servers = await _run(tenant, space, plan.servers(layout, probe, cluster_ip=cluster_ip), _is_serving, timeout)
+    servers = await _run(
+        tenant, space, probe_objects.servers(layout, probe, cluster_ip=cluster_ip), _is_serving, timeout
+    )
     stuck = {name: await _problem(tenant, pod) for name, pod in servers.items() if not _is_serving(pod)}
     if problem := stuck.get(HOST_SERVER) or stuck.get(WORKER_SERVER):
         return Traffic(problem=problem)
 
     addresses = {name: pod["status"]["podIP"] for name, pod in servers.items() if name not in stuck}
-    existing = plan.existing_node_ports((await tenant.list(SERVICE))[0])
-    wanted = plan.clients(
+    existing = probe_objects.existing_node_ports((await tenant.list(SERVICE))[0])
+    wanted = probe_objects.clients(
         layout,
         probe,
         space=space,
@@ -95,7 +100,7 @@ async def send(tenant: Cluster, space: str, layout: Participants, *, timeout: fl
         existing=existing,
     )
     results: Obj = {}
-    for pod in (await _run(tenant, space, wanted, _has_exited, timeout + plan.RETRY_SECONDS)).values():
+    for pod in (await _run(tenant, space, wanted, _has_exited, timeout + probe_objects.RETRY_SECONDS)).values():
         if (found := _results(pod)) is None:
             return Traffic(problem=await _problem(tenant, pod))
         results |= found
@@ -111,7 +116,7 @@ async def send(tenant: Cluster, space: str, layout: Participants, *, timeout: fl
 async def _create_node_port(tenant: Cluster, space: str, layout: Participants) -> tuple[int | None, str]:
     """Return the NodePort of the host's server, or None and the reason if the tenant does not allow one."""
     try:
-        service = await create(tenant, SERVICE, space, plan.service(layout, HOST_SERVER, "NodePort"))
+        service = await create(tenant, SERVICE, space, probe_objects.service(layout, HOST_SERVER, "NodePort"))
     except RejectedError as error:
         return None, error.message
     return service["spec"]["ports"][0]["nodePort"], ""
@@ -146,7 +151,7 @@ def _has_exited(pod: Obj) -> bool:
 
 
 def _find_probe(containers: Sequence[Obj]) -> Obj:
-    return next((each for each in containers if len(containers) == 1 or each["name"] == plan.CONTAINER), {})
+    return next((each for each in containers if len(containers) == 1 or each["name"] == probe_objects.CONTAINER), {})
 
 
 def _container_state(pod: Obj) -> Obj:

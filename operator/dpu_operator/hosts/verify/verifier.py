@@ -3,8 +3,8 @@
 import dataclasses
 from collections.abc import Mapping
 
-from dpu_operator.hosts.plan.mapped import find_hosts
-from dpu_operator.hosts.verify import diagnosis, offload, plan, traffic
+from dpu_operator.hosts.plan.discovery import find_hosts
+from dpu_operator.hosts.verify import diagnosis, offload, probe_objects, traffic
 from dpu_operator.hosts.verify.diagnosis import Flows
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
@@ -27,7 +27,7 @@ class Verifier:
     tenant_client: Cluster
     infra: InfraCluster
     tenant: TenantCluster
-    timeout: float = plan.START_SECONDS
+    timeout: float = probe_objects.START_SECONDS
     labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
     async def verify(self, host: str) -> list[CheckLine]:
@@ -37,14 +37,17 @@ class Verifier:
             UserError: the tenant lacks a suitable node, is unreachable, or rejects a request.
 
         """
-        layout = dataclasses.replace(plan.choose(self.tenant, host), labels=self.labels)
+        layout = dataclasses.replace(probe_objects.choose(self.tenant, host), labels=self.labels)
         with user_errors(self.tenant_client.access, PERMISSIONS, which="tenant"):
             async with traffic.temporary_namespace(self.tenant_client, layout) as space:
                 found = await traffic.send(self.tenant_client, space, layout, timeout=self.timeout)
                 lines = list(diagnosis.traffic_lines(layout, found))
                 if found.problem or host not in layout.served or self.infra_client is None:
                     return lines
-                return [*lines, await self._offload(self.infra_client, host, Ref(POD, space, plan.HOST_SERVER))]
+                return [
+                    *lines,
+                    await self._offload(self.infra_client, host, Ref(POD, space, probe_objects.HOST_SERVER)),
+                ]
 
     async def _offload(self, infra: Cluster, host: str, server: Ref) -> CheckLine:
         enabled = HostConfig.from_spec(self.infra.spec["hostConfig"]).hardware_offload is Offload.ENABLED

@@ -2,8 +2,8 @@
 
 import pytest
 
-from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
-from dpu_operator.commands.tenant_rbac.plan import MAINTENANCE, Purpose
+from dpu_operator.commands.tenant_rbac import rbac_objects
+from dpu_operator.commands.tenant_rbac.rbac_objects import MAINTENANCE, Purpose
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.objects import OPERATOR_ACCOUNT
 from dpu_operator.observe.watches import drain_permissions
@@ -51,7 +51,7 @@ async def missing(*refused):
 
 async def test_each_printed_permission_is_checked():
     """Except for Events, whose failure blocks nothing, and what only shows the tenant's network features."""
-    printed = tenant_rbac.objects(Purpose(keys=(), tenant_namespace="ovn", node_role=None, maintenance=True))
+    printed = rbac_objects.objects(Purpose(keys=(), tenant_namespace="ovn", node_role=None, maintenance=True))
     granted = {
         (verb, resource)
         for item in printed

@@ -8,12 +8,12 @@ import re
 from collections.abc import Iterator
 
 from dpu_operator.hosts.model import Inventory, Readiness
-from dpu_operator.hosts.plan import hand_over, policies
+from dpu_operator.hosts.plan import hand_over, sriov_policies
 from dpu_operator.hosts.plan.cards import Port, address_is_elsewhere, gateway
 from dpu_operator.hosts.plan.checks.pools import unread_config
 from dpu_operator.hosts.plan.checks.result import Finding, failed, pending, unread, warning
+from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, SRIOV_CONFIG_REF
-from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.steps import Wait, quoted
 from dpu_operator.hosts.plan.tenant_objects import DEVICE_PLUGIN_GATE, blocks_device_plugin
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
@@ -44,7 +44,7 @@ def functions(host: HostState, port: Port) -> Iterator[Finding]:
         error = quoted(text_at(host.cards, "status", "lastSyncError"))
         yield failed(f"{SRIOV_NODE_STATE.kind} {host.name} has failed{error}. Correct the cause first.")
     # A policy that selects hosts by the labels of the hand-over creates its functions only then.
-    elif any(policies.divides(policy, host.labels, port) for policy in host.side.policies):
+    elif any(sriov_policies.divides(policy, host.labels, port) for policy in host.side.policies):
         yield from map(pending, hand_over.wait_for_functions(host))
     if not list_at(host.side.live.get(DEVICE_PLUGIN_REF), "spec", "template", "spec", "initContainers"):
         return

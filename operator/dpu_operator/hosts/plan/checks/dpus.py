@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dpu_operator.hosts.model import Readiness
 from dpu_operator.hosts.plan import hand_over, steps
 from dpu_operator.hosts.plan.checks.result import Finding, check, failed, pending, warning
-from dpu_operator.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
 from dpu_operator.model.checks import CheckLine
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import condition, list_at, map_at, text_at

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from dpu_operator.hosts.model import Inventory, Readiness
 from dpu_operator.hosts.plan.checks.result import Finding, failed, unread, warning
-from dpu_operator.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
 from dpu_operator.model.kinds import NAMESPACE, NETWORK_ATTACHMENT
 from dpu_operator.plan.features.evaluate import evaluate
 from dpu_operator.plan.features.usage import Facts

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan.checks.result import Finding, failed, unread, warning
-from dpu_operator.hosts.plan.state import MACHINE as MACHINE_ANNOTATION
-from dpu_operator.hosts.plan.state import HostState
+from dpu_operator.hosts.plan.host_state import MACHINE as MACHINE_ANNOTATION
+from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.model.fields import annotations_of, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import MACHINE, MACHINE_HEALTH_CHECK
 from dpu_operator.model.selectors import matches

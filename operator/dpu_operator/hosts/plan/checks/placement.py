@@ -7,9 +7,9 @@ from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan import workloads
 from dpu_operator.hosts.plan.checks import budgets
 from dpu_operator.hosts.plan.checks.result import Finding, check, failed, unread, warning
+from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement.forecast import INPUTS, Harm, Risk, forecast
-from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.model.checks import CheckLine
 from dpu_operator.model.fields import is_ready, list_at, text_at
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, Obj

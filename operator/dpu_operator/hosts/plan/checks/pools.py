@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterator
 
 from dpu_operator.hosts.plan import layering, machine_config, pool_limit
 from dpu_operator.hosts.plan.checks.result import Finding, failed, pending, warning
+from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.names import POOL
-from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.model.fields import dig, name_of, text_at
 from dpu_operator.plan.health.hosts import failed_verification
 from dpu_operator.plan.nodes.host_label import hosts_command, is_in_transition

@@ -10,9 +10,9 @@ from dpu_operator.hosts.plan.checks import card, dpus, features, health_checks, 
 from dpu_operator.hosts.plan.checks.placement import Placement
 from dpu_operator.hosts.plan.checks.result import POOL_CHECK, Finding, check, failed, pending, warning
 from dpu_operator.hosts.plan.compose import HostsPlan
+from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
 from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.state import HostState, ServingDpu
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import SRIOV_NODE_STATE
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION

@@ -5,11 +5,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from dpu_operator.hosts.model import Inventory
+from dpu_operator.hosts.plan.host_state import FULL_OVNKUBE, TAINT, network_label
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import resources
 from dpu_operator.hosts.plan.placement.replicas import CONTROLLERS, FUNCTION, Replica, Replicas, workload_name
 from dpu_operator.hosts.plan.placement.scheduler import Scheduler, required_terms
-from dpu_operator.hosts.plan.state import FULL_OVNKUBE, TAINT, network_label
 from dpu_operator.hosts.plan.workloads import has_pod_network
 from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import (

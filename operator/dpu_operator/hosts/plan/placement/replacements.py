@@ -1,8 +1,8 @@
 """Finds the evicted workloads whose replacements have not started, which covers what the forecast can't know."""
 
 from dpu_operator.hosts.model import Inventory
+from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.placement.replicas import workload_name
-from dpu_operator.hosts.plan.state import HostState
 from dpu_operator.hosts.plan.workloads import controller_name
 from dpu_operator.model.fields import condition, text_at
 from dpu_operator.model.kinds import POD, Obj

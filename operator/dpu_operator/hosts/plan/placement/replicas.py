@@ -7,9 +7,9 @@ node was named, and whether the next pod requests a virtual function.
 from dataclasses import dataclass
 
 from dpu_operator.hosts.model import HostSide, Inventory
+from dpu_operator.hosts.plan.host_state import network_label
 from dpu_operator.hosts.plan.names import ADMISSION, PODS, PREFIX
 from dpu_operator.hosts.plan.placement import resources
-from dpu_operator.hosts.plan.state import network_label
 from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL, NETWORK, PRIMARY_LABEL, TOLERATION
 from dpu_operator.hosts.plan.workloads import has_pod_network
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at

@@ -4,7 +4,7 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.commands.add_tenant import plan
+from dpu_operator.commands.add_tenant import desired_state
 from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.observe.snapshot import Installed
@@ -23,11 +23,11 @@ def clusters(webhook=WEBHOOK, hosts=HOSTS, **changes):
     objects = {**world.tenant.objects, TenantKey.IDENTITY_WEBHOOK: webhook}
     nodes = tuple(node for node in world.tenant.nodes if node["metadata"]["name"] in hosts)
     tenant = dataclasses.replace(world.tenant, objects=objects, nodes=nodes)
-    return dataclasses.replace(plan.Clusters(world.infra(), RUNNING, tenant), **changes)
+    return dataclasses.replace(desired_state.Clusters(world.infra(), RUNNING, tenant), **changes)
 
 
 def setup(found):
-    return plan.setup(config(NAMESPACE), found, Consent(confirms_new=True))
+    return desired_state.setup(config(NAMESPACE), found, Consent(confirms_new=True))
 
 
 def names(objects):
@@ -60,7 +60,7 @@ def test_working_binding_is_left_alone(may_not_read, bound):
 def test_exported_resource_is_applied_without_server_fields():
     exported = config(NAMESPACE) | {"status": {}}
     exported["metadata"] |= {"resourceVersion": "7", "uid": "u"}
-    assert plan.setup(exported, clusters(), Consent()).resource == config(NAMESPACE)
+    assert desired_state.setup(exported, clusters(), Consent()).resource == config(NAMESPACE)
 
 
 def test_operators_own_namespace_is_rejected():
@@ -71,12 +71,12 @@ def test_operators_own_namespace_is_rejected():
 @pytest.mark.parametrize(("exists", "blocked"), [(False, ["operator"]), (True, [])])
 def test_missing_prerequisite_blocks_only_a_new_tenant(exists, blocked):
     found = clusters(installed=dataclasses.replace(RUNNING, holder=""), resource=config() if exists else None)
-    assert [line.name for line in plan.blockers(found)] == blocked
+    assert [line.name for line in desired_state.blockers(found)] == blocked
 
 
 def test_rejected_resource_blocks_a_renewal():
     found = clusters(installed=dataclasses.replace(RUNNING, refusal="poolName is immutable"), resource=config())
-    assert [line.name for line in plan.blockers(found)] == ["resource"]
+    assert [line.name for line in desired_state.blockers(found)] == ["resource"]
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ def test_rejected_resource_blocks_a_renewal():
 )
 def test_unsuitable_resource_is_rejected(stated, message):
     with pytest.raises(UserError, match=message):
-        plan.accounts(stated)
+        desired_state.accounts(stated)
 
 
 def test_rebuilt_tenant_is_accepted_by_annotation():

@@ -5,7 +5,7 @@ import pickle
 from functools import cache
 
 from dpu_operator.commands.render import folder
-from dpu_operator.hosts import observe as hosts
+from dpu_operator.hosts import tenant_reader
 from dpu_operator.hosts.plan import compose
 from dpu_operator.model.kinds import (
     INFRASTRUCTURE,
@@ -95,7 +95,7 @@ class Clusters:
         async def both():
             return (
                 await snapshot.infra_cluster(self.infra, example_config()),
-                await hosts.read_tenant(self.tenant, namespace=TENANT_NAMESPACE),
+                await tenant_reader.read_tenant(self.tenant, namespace=TENANT_NAMESPACE),
             )
 
         return asyncio.run(both())

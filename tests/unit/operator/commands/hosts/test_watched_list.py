@@ -5,7 +5,7 @@ from contextlib import aclosing
 
 import pytest
 
-from dpu_operator.hosts.observe import NODES
+from dpu_operator.hosts.tenant_reader import NODES
 from dpu_operator.hosts.watched_list import WatchedList
 from dpu_operator.kube.budget import MIB, TenantBudget
 from dpu_operator.kube.errors import ApiError, Unreachable

@@ -10,7 +10,7 @@ import pytest
 from dpu_operator import plan as planning
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder
-from dpu_operator.commands.tenant_rbac import plan, tenant_rbac
+from dpu_operator.commands.tenant_rbac import rbac_objects, tenant_rbac
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.clusters import TenantKey
@@ -335,6 +335,8 @@ def test_permissions_are_checked_once_a_host_is_prepared(labels, count):
 def test_taint_permission_follows_its_policy_where_the_tenant_has_policies(taints, release, first):
     config = load_config(Path(CONFIG))
     config["spec"]["maintenance"] = {"taintHosts": taints}
-    objects = plan.objects(tenant_rbac.build_purpose(config, release, ["dpu-host-0"]))
-    assert [obj["kind"] for obj in objects if obj["metadata"]["name"] == plan.TAINTS][:1] == first
-    assert granted(rules(objects, "ClusterRole", plan.TAINTS)) == ({("", "nodes", "*", "patch")} if first else set())
+    objects = rbac_objects.objects(tenant_rbac.build_purpose(config, release, ["dpu-host-0"]))
+    assert [obj["kind"] for obj in objects if obj["metadata"]["name"] == rbac_objects.TAINTS][:1] == first
+    assert granted(rules(objects, "ClusterRole", rbac_objects.TAINTS)) == (
+        {("", "nodes", "*", "patch")} if first else set()
+    )

@@ -5,7 +5,7 @@ import base64
 import pytest
 from cryptography import x509
 
-from dpu_operator.hosts.plan.mapped import serving_dpus
+from dpu_operator.hosts.plan.discovery import serving_dpus
 from dpu_operator.model.clusters import LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import CREDENTIAL_ANNOTATION, GENERATION_ANNOTATION, TENANT_NODE_ANNOTATION, Ref

@@ -9,9 +9,9 @@ import pytest
 
 from dpu_operator.commands.common import access as kubeconfigs
 from dpu_operator.commands.common import resource
-from dpu_operator.commands.hosts import hosts, preview
-from dpu_operator.hosts import host_readiness, observer, rollout
-from dpu_operator.hosts.observe import POOLS
+from dpu_operator.commands.hosts import prepare_hosts, preview
+from dpu_operator.hosts import command_loop, observer, readiness_reader
+from dpu_operator.hosts.tenant_reader import POOLS
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.kinds import SRIOV_POLICY
 from dpu_operator.model.objects import HOST_LABEL
@@ -172,10 +172,10 @@ def command(bare, capsys, monkeypatch, tmp_path):
 
     for name in ("infra", "tenant"):
         (tmp_path / name).write_text(with_cluster(server=f"https://api.{name}.example:6443"), encoding="utf-8")
-    for module in (hosts, preview, observer, resource, host_readiness, dpu_permissions):
+    for module in (prepare_hosts, preview, observer, resource, readiness_reader, dpu_permissions):
         monkeypatch.setattr(module, "Cluster", connect)
     monkeypatch.setattr(kubeconfigs, "admin_access", _load_access)
-    monkeypatch.setattr(rollout, "FIRST_INTERVAL", 0.0)
+    monkeypatch.setattr(command_loop, "FIRST_INTERVAL", 0.0)
     monkeypatch.chdir(tmp_path)
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores it
     command = Command(bare, capsys)
@@ -192,7 +192,7 @@ async def operator(world, monkeypatch):
     for host in world.hosts:
         world.label(host, **{HOST_LABEL: None})
     running = Operator(world)
-    for module in (host_readiness, dpu_permissions):
+    for module in (readiness_reader, dpu_permissions):
         monkeypatch.setattr(module, "Cluster", lambda *_, **__: world.dpu_account)
     monkeypatch.setattr(observer.Observer, "verify", running.verify)
     await running.restart()

@@ -4,12 +4,12 @@ import asyncio
 import dataclasses
 import datetime as dt
 
-from dpu_operator.hosts import observe
-from dpu_operator.hosts.maintainer import Maintainer
+from dpu_operator.hosts import tenant_reader
 from dpu_operator.hosts.observer import Observer, OperatorsView
-from dpu_operator.hosts.plan import admission
-from dpu_operator.hosts.plan.agenda import Agenda, PassResult
-from dpu_operator.hosts.plan.survey import survey
+from dpu_operator.hosts.operator_pass import PassRunner
+from dpu_operator.hosts.plan import impersonation
+from dpu_operator.hosts.plan.spec_diff import diff_spec
+from dpu_operator.hosts.plan.status_report import PassResult, StatusBuilder
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import CLUSTER_ROLE
 from dpu_operator.observe import snapshot
@@ -29,9 +29,9 @@ class Operator:
         self.world, self.hosts, self.status, self.now = world, {}, {}, NOW
         self.no_traffic, self.verified = set(), []
         """The hosts whose verification fails, and those whose verification has started."""
-        self.condition = self.maintainer = self._tenant = None
+        self.condition = self.runner = self._tenant = None
         self.findings = PassResult()
-        world.tenant.put(obj(CLUSTER_ROLE, admission.ROLE_REF.name, rules=[]))
+        world.tenant.put(obj(CLUSTER_ROLE, impersonation.ROLE_REF.name, rules=[]))
         world.dpu_account.review_access = self._may_impersonate
         self.view = OperatorsView(world.infra, self.infra, self.tenant)
 
@@ -46,7 +46,7 @@ class Operator:
         return {each["message"]: each["names"] for each in self.status["checks"] if each["result"] == result}
 
     def admitted(self):
-        return set(admission.admitted_hosts(self.world.tenant.objects[admission.ROLE_REF]))
+        return set(impersonation.admitted_hosts(self.world.tenant.objects[impersonation.ROLE_REF]))
 
     async def infra(self):
         config = example_config()
@@ -63,7 +63,7 @@ class Operator:
         return dataclasses.replace(self._tenant, nodes=tuple(map(tenant_node, self.world.api.list("v1/Node"))))
 
     async def read_tenant(self):
-        self._tenant = (await observe.read_tenant(self.world.tenant.clone(), namespace=TENANT_NAMESPACE)).tenant
+        self._tenant = (await tenant_reader.read_tenant(self.world.tenant.clone(), namespace=TENANT_NAMESPACE)).tenant
 
     async def restart(self):
         """Forget everything but what the clusters have."""
@@ -71,11 +71,11 @@ class Operator:
         await self.read_tenant()
         clusters = Observer(self.world.tenant, self.view, namespace=TENANT_NAMESPACE, by_operator=True)
         clusters.watch_everything(lambda: None)
-        self.maintainer, self.findings = Maintainer(clusters, OWNER, asyncio.Lock()), PassResult()
+        self.runner, self.findings = PassRunner(clusters, OWNER, asyncio.Lock()), PassResult()
 
     async def close(self):
-        if self.maintainer:
-            await self.maintainer.aclose()
+        if self.runner:
+            await self.runner.aclose()
 
     async def step(self, seconds=2):
         """Let this time pass, the other controllers react, and the operator make one pass and report it."""
@@ -83,10 +83,10 @@ class Operator:
         self.world.tick()
         await self.deliver()
         try:
-            self.findings = await self.maintainer.run_pass()
+            self.findings = await self.runner.run_pass()
         except UserError as error:
             self.findings = PassResult(unread=error.message)
-        report = Agenda(survey(await self.infra(), self.tenant()), self.findings).report()
+        report = StatusBuilder(diff_spec(await self.infra(), self.tenant()), self.findings).report()
         self.condition, self.status = report.condition, report.status
 
     async def deliver(self):

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from dpu_operator.hosts import rollout
+from dpu_operator.hosts import command_loop
 from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.steps import pod_status
 from dpu_operator.kube.errors import ApiError, Unreachable
@@ -151,9 +151,9 @@ def test_sigterm_prints_the_state(world, command):
 
 def test_timeout_prints_the_wait_and_the_state(served, command, monkeypatch):
     served.break_dpu_pod("invalid encap IP")
-    monkeypatch.setattr(rollout, "FIRST_INTERVAL", 60.0)
+    monkeypatch.setattr(command_loop, "FIRST_INTERVAL", 60.0)
     # The first observation leaves a millisecond, to which the pause is shortened.
-    monkeypatch.setattr(rollout, "time", SimpleNamespace(monotonic=lambda: 0.999 * command.observations))
+    monkeypatch.setattr(command_loop, "time", SimpleNamespace(monotonic=lambda: 0.999 * command.observations))
     cause, state, *_ = command.hand_over("--timeout", "1s", code=4).err.splitlines()
     assert cause.startswith("Timed out after 1 s. Waiting for pod tenant-1/ovnkube-node-0 on dpu-0 to be ready.")
     assert state.endswith("Its pod network depends on its DPU.")

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from dpu_operator.hosts.verify.plan import Check
+from dpu_operator.hosts.verify.probe_objects import Check
 from dpu_operator.kube.user_errors import ClusterUnreachableError
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_shared.errors import UserError

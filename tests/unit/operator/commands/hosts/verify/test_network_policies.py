@@ -6,7 +6,7 @@ import json
 import pytest
 
 from dpu_operator.commands.verify import arguments
-from dpu_operator.hosts.verify import admission, plan
+from dpu_operator.hosts.verify import admission, probe_objects
 from dpu_operator.hosts.verify.diagnosis import traffic_lines
 from dpu_operator.kube.client import ApiError
 from dpu_operator.model.kinds import ADMIN_POLICY, BASELINE_POLICY, EGRESS_FIREWALL, NETWORK_POLICY, POD
@@ -22,7 +22,9 @@ from tests.unit.operator.commands.hosts.verify.test_verification import (
 )
 
 DENY = {"ingress": [{"action": "Deny"}]}
-OURS, OTHERS = ({"matchExpressions": [{"key": plan.LABEL, "operator": each}]} for each in ("Exists", "DoesNotExist"))
+OURS, OTHERS = (
+    {"matchExpressions": [{"key": probe_objects.LABEL, "operator": each}]} for each in ("Exists", "DoesNotExist")
+)
 TIMED_OUT = {"error": "timed out"}
 
 
@@ -105,7 +107,7 @@ def test_pods_run_on_a_cordoned_and_tainted_host():
         cordon(node)
         node["spec"]["taints"] = [{"key": "gpu", "effect": "NoExecute"}, {"key": "other", "effect": "NoSchedule"}]
 
-    pods = plan.servers(plan.choose(tenant(dpu_host_0=reserve), HOST), "", cluster_ip="")
+    pods = probe_objects.servers(probe_objects.choose(tenant(dpu_host_0=reserve), HOST), "", cluster_ip="")
     tolerated = [(pod["spec"]["nodeName"], each["key"]) for pod in pods for each in pod["spec"]["tolerations"][1:]]
     assert tolerated == [(HOST, "gpu")]
 

@@ -9,9 +9,9 @@ import json
 
 import pytest
 
-from dpu_operator.hosts.verify import plan, traffic
+from dpu_operator.hosts.verify import probe_objects, traffic
 from dpu_operator.hosts.verify.diagnosis import Flows, Traffic, offload_line, traffic_lines
-from dpu_operator.hosts.verify.plan import Check
+from dpu_operator.hosts.verify.probe_objects import Check
 from dpu_operator.kube.client import ApiError, Unreachable
 from dpu_operator.model.kinds import EVENT, NAMESPACE, POD, SERVICE
 from dpu_operator.plan.nodes.host_label import PROGRESS
@@ -20,7 +20,7 @@ from tests.unit.operator.worlds import healthy
 
 HOST, OTHER = "dpu-host-0", "dpu-host-1"
 READY = [{"type": "Ready", "status": "True"}]
-LAYOUT = plan.Participants(
+LAYOUT = probe_objects.Participants(
     HOST, "192.0.2.31", "chassis-1", "worker-0", "192.0.2.21", OTHER, frozenset({HOST, OTHER}), "ovnkube"
 )
 PASSED = {check: {} for check in Check if check not in (Check.PODS, Check.OFFLOAD)}
@@ -44,28 +44,28 @@ def test_peers_are_in_service():
     def handing_over(node):
         node["metadata"].setdefault("annotations", {})[PROGRESS] = "HandingOver"
 
-    assert plan.choose(tenant(), HOST).other_host == OTHER
-    assert plan.choose(tenant(dpu_host_1=cordon), HOST).other_host == "dpu-host-2"
-    assert plan.choose(tenant(dpu_host_1=cordon, dpu_host_2=handing_over), HOST).other_host == ""
+    assert probe_objects.choose(tenant(), HOST).other_host == OTHER
+    assert probe_objects.choose(tenant(dpu_host_1=cordon), HOST).other_host == "dpu-host-2"
+    assert probe_objects.choose(tenant(dpu_host_1=cordon, dpu_host_2=handing_over), HOST).other_host == ""
 
 
 def test_unknown_host_is_rejected():
     with pytest.raises(UserError, match="no node dpu-host-9"):
-        plan.choose(tenant(), "dpu-host-9")
+        probe_objects.choose(tenant(), "dpu-host-9")
 
 
 def test_tenant_needs_an_ordinary_worker():
     found = tenant()
     hosts_only = tuple(node for node in found.nodes if node["metadata"]["name"].startswith("dpu-host"))
     with pytest.raises(UserError, match="no Ready, schedulable worker"):
-        plan.choose(dataclasses.replace(found, nodes=hosts_only), HOST)
+        probe_objects.choose(dataclasses.replace(found, nodes=hosts_only), HOST)
 
 
 def test_only_pods_on_hosts_get_a_function():
-    pods = plan.servers(LAYOUT, "", cluster_ip="")
+    pods = probe_objects.servers(LAYOUT, "", cluster_ip="")
     with_function = [pod for pod in pods if "openshift.io/podvf" in pod["spec"]["containers"][0]["resources"]["limits"]]
     assert [pod["spec"]["nodeName"] for pod in with_function] == [HOST, OTHER]
-    assert [pod for pod in pods if plan.NETWORK in pod["metadata"]["annotations"]] == with_function
+    assert [pod for pod in pods if probe_objects.NETWORK in pod["metadata"]["annotations"]] == with_function
 
 
 def test_oldest_node_ports_of_all_nodes_are_chosen():
@@ -77,7 +77,7 @@ def test_oldest_node_ports_of_all_nodes_are_chosen():
     services = [service(f"web-{year}", year) for year in (2024, 2023, 2022, 2021)]
     services += [service("local", 2000, policy="Local"), service("ours", 2000, "dpu-verify-1")]
     services += [service("udp", 2000, protocol="UDP"), service("internal", 2000, nodePort=None)]
-    assert plan.existing_node_ports(services) == {f"shop/web-{year}": year for year in (2021, 2022, 2023)}
+    assert probe_objects.existing_node_ports(services) == {f"shop/web-{year}": year for year in (2021, 2022, 2023)}
 
 
 def test_probe_suits_the_ovnkube_image():
@@ -141,7 +141,7 @@ class Tenant:
         return [each for each in self.objects.get(kind, []) if name in (None, each["metadata"].get("name"))], ""
 
     async def get(self, ref):
-        return plan.namespace({}, ref.name)
+        return probe_objects.namespace({}, ref.name)
 
     async def delete(self, ref):
         self.deleted.append(ref.name)

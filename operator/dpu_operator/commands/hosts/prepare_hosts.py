@@ -8,8 +8,7 @@ from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.options import PrepareOptions
-from dpu_operator.hosts import observe as observed
-from dpu_operator.hosts import preparation
+from dpu_operator.hosts import preparation, tenant_reader
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.changes import NeededChange, changes, rebooting, unserved
 from dpu_operator.hosts.plan.compose import HostsPlan, plan
@@ -79,7 +78,7 @@ async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[Inf
             found = await snapshot.infra_cluster(cluster, config)
     with user_errors(tenant, "read the whole cluster", which="tenant"):
         async with Cluster(tenant) as cluster:
-            side = await observed.read_tenant(cluster, namespace=config["spec"]["tenantNamespace"])
+            side = await tenant_reader.read_tenant(cluster, namespace=config["spec"]["tenantNamespace"])
     snapshot.require_tenant(side.tenant, found)
     return found, side
 

@@ -14,7 +14,7 @@ from dpu_operator.hosts.plan.names import MANAGER, POOL
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
-from dpu_operator.hosts.verify import plan as verification
+from dpu_operator.hosts.verify import probe_objects
 from dpu_operator.model import kinds
 from dpu_operator.model.kinds import Kind, Obj
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, HOST_LABEL, OPERATOR_ACCOUNT
@@ -143,7 +143,7 @@ def _admission(hosts: Collection[str]) -> Iterator[Obj]:
 
 
 def _verification(labels: Mapping[str, str]) -> Iterator[Obj]:
-    prefix, metadata = verification.NAMESPACE_PREFIX, verification.namespace(labels, "")["metadata"]
+    prefix, metadata = probe_objects.NAMESPACE_PREFIX, probe_objects.namespace(labels, "")["metadata"]
     rules = {
         f"may create and delete only the namespaces {prefix}*": (
             f"(object == null ? oldObject : object).metadata.name.startsWith('{prefix}')"

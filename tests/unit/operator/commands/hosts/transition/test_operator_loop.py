@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from dpu_operator.apply.drain_worker import DrainSlots
-from dpu_operator.hosts import maintainer, rollout, worker
+from dpu_operator.hosts import command_loop, operator_loop, operator_pass
 from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.clusters import LinkState, TenantLink
@@ -26,7 +26,7 @@ class Reconciler:
         self.operator, self.world, self.events, self.clients = operator, operator.world, [], []
         self.access, self.link, self.report = ACCESS, TenantLink(LinkState.UP), None
         context = SimpleNamespace(drain_slots=DrainSlots(asyncio.Lock), tenant_client=self._connect)
-        self.worker = worker.HostsWorker(context, operator.view, on_change=lambda: None)
+        self.worker = operator_loop.HostsWorker(context, operator.view, on_change=lambda: None)
 
     def _connect(self, _access, over_budget, **_):
         self.clients.append(over_budget)
@@ -56,9 +56,9 @@ class Reconciler:
 
 @pytest.fixture
 async def loop(operator, monkeypatch):
-    monkeypatch.setattr(rollout, "FIRST_INTERVAL", 0.001)
-    monkeypatch.setattr(rollout, "LONGEST_INTERVAL", 0.01)
-    monkeypatch.setattr(maintainer, "FIRST_RECHECK", 0.01)
+    monkeypatch.setattr(command_loop, "FIRST_INTERVAL", 0.001)
+    monkeypatch.setattr(command_loop, "LONGEST_INTERVAL", 0.01)
+    monkeypatch.setattr(operator_pass, "FIRST_RECHECK", 0.01)
     running = Reconciler(operator)
     yield running
     await running.worker.close()
@@ -117,7 +117,7 @@ async def test_watch_wakes_the_resting_worker(world, loop):
 
 
 async def test_rejected_policy_is_reported(world, loop, monkeypatch):
-    monkeypatch.setattr(worker, "TOLERATED", 0.0)
+    monkeypatch.setattr(operator_loop, "TOLERATED", 0.0)
     denied = ApiError(400, "BadRequest", "no supported NIC")
     world.tenant.refuse = lambda verb, ref: denied if (verb, ref.kind) == ("apply", SRIOV_POLICY) else None
     await loop.reaches("HostCheckFailed", names=[HOST])

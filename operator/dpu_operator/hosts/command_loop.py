@@ -12,10 +12,10 @@ from collections.abc import Callable, Sequence
 
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import schedule
+from dpu_operator.hosts.plan.list_entry import describe_result
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.schedule import Direction, Move, recorded_direction
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.standing import describe_result
 from dpu_operator.hosts.transition import REJECTED, TIMED_OUT, HostFailure, Transition
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import ClusterUnreachableError, LoginError

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from dpu_operator.hosts.model import host_problem
-from dpu_operator.hosts.plan.state import ServingDpu, network_label
+from dpu_operator.hosts.plan.host_state import ServingDpu, network_label
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.kinds import Obj

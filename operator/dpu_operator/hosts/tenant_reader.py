@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 
 from dpu_operator.hosts.model import HostSide
-from dpu_operator.hosts.plan.admission import ROLE_REF
+from dpu_operator.hosts.plan.impersonation import ROLE_REF
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, HOSTS_REF, POOL_REF, SINGLE
 from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL
 from dpu_operator.kube.client import Cluster

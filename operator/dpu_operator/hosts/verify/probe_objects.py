@@ -5,8 +5,8 @@ import json
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
+from dpu_operator.hosts.plan.host_state import hosts_using_dpus
 from dpu_operator.hosts.plan.names import ATTACHMENT_REF, PODS, PREFIX
-from dpu_operator.hosts.plan.state import hosts_using_dpus
 from dpu_operator.hosts.plan.virtual_functions import NETWORK
 from dpu_operator.hosts.verify.probe import PORT
 from dpu_operator.model.clusters import TenantCluster, TenantKey

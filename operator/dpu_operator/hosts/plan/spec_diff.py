@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from dpu_operator.hosts.plan import hand_over
-from dpu_operator.hosts.plan.mapped import serving_dpus
+from dpu_operator.hosts.plan.discovery import serving_dpus
+from dpu_operator.hosts.plan.host_state import ServingDpu, has_own_network, is_handed_over, network_label
 from dpu_operator.hosts.plan.schedule import Direction, Move, recorded_direction, recorded_time
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.state import ServingDpu, has_own_network, is_handed_over, network_label
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
@@ -41,7 +41,7 @@ _CLAIMS = ("medik8s.io/drain", "medik8s.io/remediation", "node.kubernetes.io/out
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class SpecDiff:
     """The hosts that `spec.hosts` concerns."""
 
     settings: HostsSettings
@@ -58,7 +58,7 @@ class Survey:
         return [host for host, direction in self.done.items() if direction is Direction.HAND_OVER]
 
 
-def survey(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, ServingDpu] | None = None) -> Survey:
+def diff_spec(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, ServingDpu] | None = None) -> SpecDiff:
     """Return the hosts that are done, and those that have yet to move. Pass each host's DPU if that is known."""
     settings, label = HostsSettings.from_spec(infra.spec), network_label(tenant)
     if left_over := _left_over(infra.config, settings):
@@ -95,7 +95,7 @@ def survey(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, Servin
         direction = Direction.TAKE_BACK if name in settings.take_back else Direction.HAND_OVER
         moves.append(Move(name, direction, held=Reason.HOST_AWAITS_DPU, message=f"The tenant has no node {name}."))
     moves.sort(key=lambda move: (not move.under_way, natural(move.host)))
-    return Survey(settings, tuple(moves), done, warnings, left_over)
+    return SpecDiff(settings, tuple(moves), done, warnings, left_over)
 
 
 def _left_over(config: Obj, settings: HostsSettings) -> tuple[str, ...]:

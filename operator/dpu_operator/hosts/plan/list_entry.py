@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from dpu_operator.hosts.plan import steps, take_back
 from dpu_operator.hosts.plan.checks import preflight
 from dpu_operator.hosts.plan.compose import HostsPlan
-from dpu_operator.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
 from dpu_operator.model.fields import dig, is_ready, name_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.shell import quoted
@@ -29,7 +29,7 @@ class HostStage(enum.StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class ListEntry:
     """One line of the list."""
 
     host: str
@@ -38,22 +38,22 @@ class Standing:
     message: str = ""
 
 
-def evaluate(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Standing:
+def evaluate(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> ListEntry:
     """Return where a host stands. This does not need the host's pods, which would cost a request for each host."""
     dpu_name = dpu.name if dpu else ""
     missing = next((each.message for each in preflight.preparation(host, dpu, plan)), "")
     if host.has_own_network:
-        return Standing(host.name, dpu_name, HostStage.OWN_NETWORK if missing else HostStage.PREPARED, missing)
+        return ListEntry(host.name, dpu_name, HostStage.OWN_NETWORK if missing else HostStage.PREPARED, missing)
     if failure := failed_verification(host.node):
-        return Standing(host.name, dpu_name, HostStage.VERIFICATION_FAILED, f"{failure.message} {failure.remedy}")
+        return ListEntry(host.name, dpu_name, HostStage.VERIFICATION_FAILED, f"{failure.message} {failure.remedy}")
     if not host.is_handed_over:
-        return Standing(host.name, dpu_name, HostStage.IN_PROGRESS, describe(host))
+        return ListEntry(host.name, dpu_name, HostStage.IN_PROGRESS, describe(host))
     if dpu is None:
-        return Standing(host.name, "", HostStage.NOT_SERVED, "No DPU of this OVNKubeConfig is mapped to it.")
+        return ListEntry(host.name, "", HostStage.NOT_SERVED, "No DPU of this OVNKubeConfig is mapped to it.")
     if wait := next(steps.wait_for_dpu_pod(dpu), None) or next(steps.wait_for_node(host), None):
-        return Standing(host.name, dpu_name, HostStage.NOT_SERVED, wait.message)
+        return ListEntry(host.name, dpu_name, HostStage.NOT_SERVED, wait.message)
     unverified = "It has not passed its verification. Run its hand-over again." if host.is_unverified else ""
-    return Standing(host.name, dpu_name, HostStage.SERVED, f"{unverified} {missing}".strip())
+    return ListEntry(host.name, dpu_name, HostStage.SERVED, f"{unverified} {missing}".strip())
 
 
 def describe_result(node: Obj, dpu: ServingDpu | None) -> str:

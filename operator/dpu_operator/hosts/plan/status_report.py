@@ -1,4 +1,4 @@
-"""Reports `spec.hosts`: the condition, the status and the Events for a survey and the operator's findings."""
+"""Reports `spec.hosts`: the condition, the status and the Events for a `SpecDiff` and the operator's findings."""
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -7,7 +7,7 @@ from functools import cached_property
 from dpu_operator.hosts.plan.checks.result import POOL_CHECK, CheckGroup, grouped
 from dpu_operator.hosts.plan.schedule import Direction, Move
 from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.hosts.plan.survey import Survey
+from dpu_operator.hosts.plan.spec_diff import SpecDiff
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.fields import condition, map_at, text_at
 from dpu_operator.model.kinds import Obj
@@ -60,23 +60,23 @@ class PassResult:
 
 
 @dataclass(frozen=True)
-class Agenda:
+class StatusBuilder:
     """The state of all hosts of one resource."""
 
-    survey: Survey
+    diff: SpecDiff
     findings: PassResult = field(default_factory=PassResult)
 
     @cached_property
     def moves(self) -> list[Move]:
-        is_current = self.findings.settings in (None, self.survey.settings)
-        return [self.findings.apply(move) if is_current or move.under_way else move for move in self.survey.moves]
+        is_current = self.findings.settings in (None, self.diff.settings)
+        return [self.findings.apply(move) if is_current or move.under_way else move for move in self.diff.moves]
 
     @cached_property
     def checks(self) -> list[CheckGroup]:
         """Every failure and then every warning, with the hosts that have it."""
-        hosts = ("", *(move.host for move in self.moves), *self.survey.served)
+        hosts = ("", *(move.host for move in self.moves), *self.diff.served)
         lines = [(host, line) for host in hosts for line in self.findings.checks.get(host, ())]
-        for host, recorded in self.survey.warnings.items():
+        for host, recorded in self.diff.warnings.items():
             lines += [(host, CheckLine("", CheckResult.WARNING, message)) for message in recorded]
         for problem in filter(None, (self.findings.unread, self.findings.unwritten)):
             # The tenant's administrator may withdraw the consent when all hosts have moved.
@@ -85,8 +85,8 @@ class Agenda:
         return [*grouped(lines, CheckResult.FAILED), *grouped(lines, CheckResult.WARNING)]
 
     def report(self) -> HostsReport:
-        moves, done = self.moves, len(self.survey.done)
-        attempt, under_way = {"attempt": self.survey.settings.attempt}, sum(move.under_way for move in moves)
+        moves, done = self.moves, len(self.diff.done)
+        attempt, under_way = {"attempt": self.diff.settings.attempt}, sum(move.under_way for move in moves)
         status = {
             "pending": [_item(move, move.failure or move.message) for move in moves[:_LISTED]],
             "failures": [_item(move, move.failure) | attempt for move in moves if move.failure][:_LISTED],
@@ -106,13 +106,13 @@ class Agenda:
                 message = f"The {move.direction.verb} of {move.host} is in progress."
                 yield (move.host, move.direction), _false(MOVING[move.direction], message)
             if move.failure:
-                yield (move.host, self.survey.settings.attempt), _false(Reason.HOST_MOVE_FAILED, _describe(move))
+                yield (move.host, self.diff.settings.attempt), _false(Reason.HOST_MOVE_FAILED, _describe(move))
         for each in self.checks[:_LISTED]:
             reason = Reason.HOST_CHECK_FAILED if each.result is CheckResult.FAILED else Reason.HOST_WARNING
             yield each.pattern, _false(reason, str(each))
 
     def _condition(self) -> Condition:
-        done = len(self.survey.done)
+        done = len(self.diff.done)
         totals = f"{done} of {counted(done + len(self.moves), 'host')} done."
         remark = " status.hosts.checks has failures or warnings." if self.checks else ""
         for reason, message in self._obstacles():
@@ -123,10 +123,10 @@ class Agenda:
 
     def _obstacles(self) -> Iterator[tuple[Reason, str]]:
         """Yield why hosts are not as they should be, the most important cause first."""
-        settings, findings = self.survey.settings, self.findings
+        settings, findings = self.diff.settings, self.findings
         if settings.problem:
             yield Reason.HOSTS_INVALID, settings.problem
-        if fields := listed(self.survey.left_over, 10):
+        if fields := listed(self.diff.left_over, 10):
             yield (
                 Reason.FIELD_LEFT_OVER,
                 f"No host starts: add-tenant has set {fields}, which Git's file lacks. {REMEDY}",
@@ -140,7 +140,7 @@ class Agenda:
         for move in sorted(moving, key=lambda move: (move.direction is Direction.HAND_OVER, not move.message)):
             yield MOVING[move.direction], f"{move.host}: {move.message}" if move.message else ""
         yield from ((e.held, f"{e.host}: {e.message}") for e in due if e.held is Reason.HOST_CHECK_FAILED)
-        drift = (line for host in self.survey.served for line in findings.checks.get(host, ()))
+        drift = (line for host in self.diff.served for line in findings.checks.get(host, ()))
         yield from ((Reason.HOSTS_DRIFTED, line.message) for line in drift if line.result is CheckResult.FAILED)
         if settings.paused and self.moves:
             yield Reason.HOSTS_PAUSED, "spec.hosts.paused holds back status.hosts.pending."

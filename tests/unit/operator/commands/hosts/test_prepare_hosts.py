@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from dpu_operator.commands.hosts import hosts
+from dpu_operator.commands.hosts import prepare_hosts
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.kinds import CONFIG_MAP, NODE, SRIOV_POLICY
 from dpu_operator.model.objects import Ref
@@ -23,7 +23,9 @@ def clusters(monkeypatch, tmp_path):
     both = Clusters()
     for name in ("infra", "tenant"):
         (tmp_path / name).write_text(with_cluster(server=f"https://api.{name}.example:6443"), encoding="utf-8")
-    monkeypatch.setattr(hosts, "Cluster", lambda access, **_: both.infra if access.host == INFRA else both.tenant)
+    monkeypatch.setattr(
+        prepare_hosts, "Cluster", lambda access, **_: both.infra if access.host == INFRA else both.tenant
+    )
     monkeypatch.chdir(tmp_path)
     return both
 

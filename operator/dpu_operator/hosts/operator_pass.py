@@ -13,15 +13,15 @@ from dataclasses import replace
 from functools import partial
 
 from dpu_operator.apply.drain_worker import cordoned_nodes
-from dpu_operator.hosts import permissions, preparation, rollout
+from dpu_operator.hosts import command_loop, permissions, preparation
 from dpu_operator.hosts.observer import Observer
-from dpu_operator.hosts.plan import drift, schedule, upkeep
-from dpu_operator.hosts.plan.agenda import PassResult
+from dpu_operator.hosts.plan import drift, managed_objects, schedule
 from dpu_operator.hosts.plan.changes import NeededChange
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.schedule import Direction, Move
+from dpu_operator.hosts.plan.spec_diff import SpecDiff, diff_spec
+from dpu_operator.hosts.plan.status_report import PassResult
 from dpu_operator.hosts.plan.steps import Wait
-from dpu_operator.hosts.plan.survey import Survey, survey
 from dpu_operator.hosts.transition import Transition, check_all
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
@@ -47,7 +47,7 @@ _CLOCK_STEP = 60.0
 """The most seconds of a wait for a slot that count towards a host's timeout."""
 
 
-class Maintainer:
+class PassRunner:
     """Maintains the hosts of the OVNKubeConfig `owner`. `slots` is the lock under which drains cordon hosts."""
 
     def __init__(self, clusters: Observer, owner: str, slots: asyncio.Lock) -> None:
@@ -99,7 +99,7 @@ class Maintainer:
         await map_concurrently(Transition.aclose, self._transitions.values())
         await self._clusters.aclose()
 
-    async def _keep_transitions(self, moves: Sequence[Move], seen: Observation, found: Survey) -> None:
+    async def _keep_transitions(self, moves: Sequence[Move], seen: Observation, found: SpecDiff) -> None:
         """Plan the next step of each of these hosts, and forget the others."""
         before, self._transitions = self._transitions, {}
         for move in moves:
@@ -130,7 +130,7 @@ class Maintainer:
             await self._record(transition, {SINCE: seen.now.isoformat()})
         elif not move.failure and attempt.items() <= annotations_of(node).items():
             is_late = transition.is_under_way and elapsed > settings.timeout and not is_queued
-            if failure := transition.failure or (rollout.timed_out(transition) if is_late else None):
+            if failure := transition.failure or (command_loop.timed_out(transition) if is_late else None):
                 await self._record(transition, {FAILURE: failure.summary})
         return transition.failure.summary if transition.failure else ""
 
@@ -141,7 +141,7 @@ class Maintainer:
         except UserError as error:
             transition.report(error)
 
-    async def _write(self, needed: upkeep.Upkeep) -> str:
+    async def _write(self, needed: managed_objects.ManagedObjects) -> str:
         """Admit, taint and prepare hosts. Return the first error, which keeps no other host from its turn."""
         errors, api = [], self._clusters.tenant
         for change in needed.writes:
@@ -154,7 +154,7 @@ class Maintainer:
                     break  # each further write could take until its timeout
         return next(iter(errors), "")
 
-    async def _check(self, seen: Observation, found: Survey, needed: upkeep.Upkeep) -> None:
+    async def _check(self, seen: Observation, found: SpecDiff, needed: managed_objects.ManagedObjects) -> None:
         """Check all new hosts together, and again from time to time those that do not pass, or are paused."""
         moves = checked_moves(found, seen, held=found.settings.paused)
         inputs = (found.settings, needed.writes, sorted({e.message for lines in needed.drift.values() for e in lines}))
@@ -172,7 +172,7 @@ class Maintainer:
             remaining = self._recheck_after
         self.next_pass_in = max(remaining, FIRST_RECHECK) if repeated or due else None
 
-    async def _start_one(self, seen: Observation, found: Survey, findings: PassResult) -> dict[str, str]:
+    async def _start_one(self, seen: Observation, found: SpecDiff, findings: PassResult) -> dict[str, str]:
         """Start a host if one may, and choose those for the next pass. Return what the next hosts wait for."""
         moves = list(map(findings.apply, found.moves))
         decide = partial(schedule.may_start, settings=found.settings, proven_since=seen.now - PROOF)
@@ -199,22 +199,22 @@ class Maintainer:
         return {move.host: wait.message for move, wait in turns.items() if wait}
 
 
-def plan(seen: Observation) -> tuple[Survey, upkeep.Upkeep]:
+def plan(seen: Observation) -> tuple[SpecDiff, managed_objects.ManagedObjects]:
     """Return where the hosts stand, and what has to be written or reported for them."""
     if seen.infra is None:
         raise TypeError("spec.hosts needs the infra cluster")
-    found = survey(seen.infra, seen.side.tenant, seen.dpus)
-    return found, upkeep.plan(seen, found)
+    found = diff_spec(seen.infra, seen.side.tenant, seen.dpus)
+    return found, managed_objects.plan(seen, found)
 
 
-def checked_moves(found: Survey, seen: Observation, *, held: bool) -> list[Move]:
+def checked_moves(found: SpecDiff, seen: Observation, *, held: bool) -> list[Move]:
     """Return the hosts to check: those that lack only their turn, and with `held` all others that can be checked."""
     known = {Direction.HAND_OVER: seen.dpus.keys(), Direction.TAKE_BACK: seen.nodes.keys()}
     return [move for move in found.moves if move.waits or (held and move.held and move.host in known[move.direction])]
 
 
 async def run_checks(
-    clusters: Observer, account: Cluster, found: Survey, moves: Collection[Move]
+    clusters: Observer, account: Cluster, found: SpecDiff, moves: Collection[Move]
 ) -> dict[str, list[CheckLine]]:
     """Return the checks that these hosts do not pass. `account` is the operator's client for the tenant."""
     seen = await clusters.observe([move.host for move in moves])
@@ -233,7 +233,7 @@ async def run_checks(
 
 
 async def _check_direction(
-    clusters: Observer, account: Cluster, found: Survey, seen: Observation, names: Sequence[str]
+    clusters: Observer, account: Cluster, found: SpecDiff, seen: Observation, names: Sequence[str]
 ) -> dict[str, list[CheckLine]]:
     direction, denied = Direction.HAND_OVER if seen.infra else Direction.TAKE_BACK, []
     with user_errors(account.access, "review the operator's access", which="tenant"):
@@ -255,7 +255,7 @@ async def _write_change(api: Cluster, change: NeededChange) -> None:
         logger.info("In the tenant, the operator %s.", change)
 
 
-def _awaits_next_attempt(move: Move, seen: Observation, found: Survey) -> bool:
+def _awaits_next_attempt(move: Move, seen: Observation, found: SpecDiff) -> bool:
     """Return whether a host has failed its verification. Any other failed host keeps trying."""
     notes = annotations_of(seen.nodes.get(move.host, {}))
     return bool(move.failure) and {FAILURE, FAILED_CHECKS} <= notes.keys() and found.settings.verify is not False

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from dpu_operator.hosts.plan.agenda import Agenda
 from dpu_operator.hosts.plan.schedule import Direction
-from dpu_operator.hosts.plan.survey import survey
+from dpu_operator.hosts.plan.spec_diff import diff_spec
+from dpu_operator.hosts.plan.status_report import StatusBuilder
 from dpu_operator.model.kinds import OVN_KUBE_CONFIG
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
@@ -42,7 +42,7 @@ def mark(world, progress=None, *, labels=None, spec=None, by=None, **more):
 def planned(world, hosts):
     infra, side = world.observe()
     infra = dataclasses.replace(infra, now=NOW, config=infra.config | {"spec": infra.spec | {"hosts": hosts}})
-    return Agenda(survey(infra, side.tenant))
+    return StatusBuilder(diff_spec(infra, side.tenant))
 
 
 RACK = {"selector": {"matchLabels": {"rack": "7"}}}

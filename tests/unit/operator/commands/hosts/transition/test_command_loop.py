@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from dpu_operator.hosts import rollout
+from dpu_operator.hosts import command_loop
 from dpu_operator.hosts.plan.names import HOSTS_REF
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, NODE, POD, SRIOV_NODE_STATE
@@ -168,7 +168,7 @@ def test_deleted_node_stops_the_rest(world, command):
 def clock(command, monkeypatch):
     """Lets each observation take a minute."""
     now = SimpleNamespace(monotonic=lambda: 60.0 * command.observations)
-    monkeypatch.setattr(rollout, "time", now)
+    monkeypatch.setattr(command_loop, "time", now)
     command.max_idle = 30
 
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from dpu_operator.commands.tenant_rbac import identity_policy
 from dpu_operator.hosts.plan import account_policies as limits
 from dpu_operator.hosts.plan.account_policies import metadata
-from dpu_operator.hosts.plan.admission import impersonation_rules
+from dpu_operator.hosts.plan.impersonation import impersonation_rules
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.kinds import (
     EVENT,

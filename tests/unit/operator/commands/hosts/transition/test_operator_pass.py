@@ -2,7 +2,7 @@
 
 import pytest
 
-from dpu_operator.hosts.plan import admission
+from dpu_operator.hosts.plan import impersonation
 from dpu_operator.hosts.plan.names import HOSTS_REF, SRIOV_CONFIG_REF
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, KUBELET_CONFIG, NETWORK_STATE, NODE, SRIOV_POLICY
@@ -199,7 +199,7 @@ async def test_failed_verification_stops_until_the_next_attempt(world, operator)
     operator.no_traffic, operator.status = set(), {}
     await operator.restart()
     await operator.settles(seconds=1000)
-    assert (operator.reason, operator.verified, operator.maintainer.is_busy) == ("HostMoveFailed", [FIRST], False)
+    assert (operator.reason, operator.verified, operator.runner.is_busy) == ("HostMoveFailed", [FIRST], False)
     await operator.reaches("HostsMoved", attempt=2)
     assert operator.verified == [FIRST, FIRST, SECOND]
 
@@ -342,7 +342,7 @@ async def test_timeout_of_0_3_0_for_a_host_that_never_started_is_dropped(operato
 
 
 def lose_everything(world):
-    world.tenant.patch_now(admission.ROLE_REF, {"rules": []})
+    world.tenant.patch_now(impersonation.ROLE_REF, {"rules": []})
     world.spec(FIRST, taints=None)
     world.label(FIRST, **{HOST_LABEL: None})
     for ref in [ref for ref in world.tenant.objects if ref.kind == SRIOV_POLICY]:

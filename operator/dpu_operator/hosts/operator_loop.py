@@ -13,16 +13,16 @@ from collections.abc import Awaitable, Callable, Hashable
 from typing import Protocol
 
 from dpu_operator.apply.drain_worker import DrainSlots
-from dpu_operator.hosts import maintainer, rollout
-from dpu_operator.hosts.maintainer import Maintainer
+from dpu_operator.hosts import command_loop, operator_pass
 from dpu_operator.hosts.observer import Observer, OperatorsView
-from dpu_operator.hosts.plan import agenda, drift
-from dpu_operator.hosts.plan.agenda import Agenda, PassResult
-from dpu_operator.hosts.plan.mapped import serving_dpus
+from dpu_operator.hosts.operator_pass import PassRunner
+from dpu_operator.hosts.plan import drift, status_report
+from dpu_operator.hosts.plan.discovery import serving_dpus
+from dpu_operator.hosts.plan.list_entry import describe_result
 from dpu_operator.hosts.plan.names import MANAGER
 from dpu_operator.hosts.plan.schedule import Direction
-from dpu_operator.hosts.plan.standing import describe_result
-from dpu_operator.hosts.plan.survey import survey
+from dpu_operator.hosts.plan.spec_diff import diff_spec
+from dpu_operator.hosts.plan.status_report import PassResult, StatusBuilder
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import cancel_and_wait
@@ -77,7 +77,7 @@ class HostsWorker:
 
     def is_needed(self, config: Obj) -> bool:
         """Return whether `offer` has anything to do for this resource."""
-        return not self._closed and (agenda.is_used(config) or self._task is not None)
+        return not self._closed and (status_report.is_used(config) or self._task is not None)
 
     def offer(
         self, infra: InfraCluster, tenant: TenantCluster, access: Access | None, mapped: frozenset[str]
@@ -85,8 +85,8 @@ class HostsWorker:
         """Start, wake or stop the passes, and return the report. `mapped` are the hosts that have a DPU."""
         if (why := _why_unknown(infra, tenant)) or access is None:
             self._run_with(None, infra)
-            return agenda.unknown(infra.config, why or "the tenant's kubeconfig can't be used")
-        found = survey(infra, tenant)
+            return status_report.unknown(infra.config, why or "the tenant's kubeconfig can't be used")
+        found = diff_spec(infra, tenant)
         if not (found.moves or found.served):
             access, self._findings = None, None
         self._run_with(access, infra)
@@ -94,9 +94,9 @@ class HostsWorker:
         if (inputs := (found, mapped, detect(tenant).version)) != self._inputs:
             self._inputs = inputs
             self._changed.set()
-        if self._task and self._findings is None and (last := agenda.last_problem(infra.config)):
+        if self._task and self._findings is None and (last := status_report.last_problem(infra.config)):
             return last
-        current = Agenda(found, self._findings or PassResult())
+        current = StatusBuilder(found, self._findings or PassResult())
         self._announce(current, infra, tenant)
         return current.report() if "hosts" in infra.spec or found.moves else None
 
@@ -113,14 +113,14 @@ class HostsWorker:
     async def cancel(self) -> None:
         await cancel_and_wait(self._task)
 
-    def _announce(self, current: Agenda, infra: InfraCluster, tenant: TenantCluster) -> None:
+    def _announce(self, current: StatusBuilder, infra: InfraCluster, tenant: TenantCluster) -> None:
         events, notes = dict(current.events()), []
-        if finished := {host: way for host, way in current.survey.done.items() if (host, way) in self._announced}:
+        if finished := {host: way for host, way in current.diff.done.items() if (host, way) in self._announced}:
             dpus = serving_dpus(infra, tenant)
             for node in (node for node in tenant.nodes if name_of(node) in finished):
                 way = finished[name_of(node)]
                 result = describe_result(node, dpus.get(name_of(node)) if way is Direction.HAND_OVER else None)
-                notes.append(Condition(agenda.TYPE, Truth.FALSE, agenda.MOVING[way], result))
+                notes.append(Condition(status_report.TYPE, Truth.FALSE, status_report.MOVING[way], result))
         notes += [event for key, event in events.items() if key not in self._announced]
         for note in notes:
             logger.info("%s", note.message)
@@ -154,11 +154,11 @@ class HostsWorker:
                     clusters = Observer(tenant, self._view, namespace=infra.spec["tenantNamespace"], by_operator=True)
                     clusters.watch_everything(self._changed.set)
                     slots = self._controller.drain_slots[access.host]
-                    async with contextlib.aclosing(Maintainer(clusters, infra.owner, slots)) as hosts:
+                    async with contextlib.aclosing(PassRunner(clusters, infra.owner, slots)) as hosts:
                         await self._loop(hosts)
-            await asyncio.sleep(maintainer.LONGEST_RECHECK)
+            await asyncio.sleep(operator_pass.LONGEST_RECHECK)
 
-    async def _loop(self, hosts: Maintainer) -> None:
+    async def _loop(self, hosts: PassRunner) -> None:
         last, repeats, errors, good_at = PassResult(), 0, 0, time.monotonic()
         while True:
             self._changed.clear()
@@ -170,12 +170,12 @@ class HostsWorker:
             is_published = self._publish(dataclasses.replace(found, unwritten="") if is_tolerated else found)
             due = [hosts.next_pass_in, REST_INTERVAL if is_published else MESSAGE_INTERVAL]
             if errors:
-                due[0] = rollout.interval(
-                    errors, maintainer.SLOW_INTERVAL if hosts.is_busy else maintainer.LONGEST_RECHECK
+                due[0] = command_loop.interval(
+                    errors, operator_pass.SLOW_INTERVAL if hosts.is_busy else operator_pass.LONGEST_RECHECK
                 )
             if hosts.is_busy and not failed:
-                due[0] = rollout.interval(repeats, rollout.LONGEST_INTERVAL) - rollout.FIRST_INTERVAL
-            await asyncio.sleep(max(rollout.FIRST_INTERVAL, 0.0 if hosts.is_busy else self._pause))
+                due[0] = command_loop.interval(repeats, command_loop.LONGEST_INTERVAL) - command_loop.FIRST_INTERVAL
+            await asyncio.sleep(max(command_loop.FIRST_INTERVAL, 0.0 if hosts.is_busy else self._pause))
             # Python 3.11's `wait_for` would lose a cancellation that arrives together with a change.
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(min(each for each in due if each is not None)):

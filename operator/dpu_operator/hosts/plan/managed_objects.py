@@ -3,17 +3,17 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from dpu_operator.hosts.plan import admission, steps
+from dpu_operator.hosts.plan import impersonation, steps
 from dpu_operator.hosts.plan.changes import NeededChange
 from dpu_operator.hosts.plan.checks import inheritance
 from dpu_operator.hosts.plan.checks.result import Finding, failed, warning
 from dpu_operator.hosts.plan.drift import describe, is_writable, missing
+from dpu_operator.hosts.plan.host_state import is_tainted
 from dpu_operator.hosts.plan.machine_config import WORKER_POOL
 from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.schedule import Direction, is_stopped
-from dpu_operator.hosts.plan.state import is_tainted
-from dpu_operator.hosts.plan.survey import Survey
+from dpu_operator.hosts.plan.spec_diff import SpecDiff
 from dpu_operator.model.checks import CheckLine
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import NODE, Obj
@@ -22,14 +22,14 @@ from dpu_operator.model.prose import listed
 
 
 @dataclass(frozen=True, slots=True)
-class Upkeep:
+class ManagedObjects:
     """The writes in their order, and the findings by host."""
 
     writes: tuple[NeededChange, ...]
     drift: Mapping[str, list[CheckLine]]
 
 
-def plan(seen: Observation, found: Survey) -> Upkeep:
+def plan(seen: Observation, found: SpecDiff) -> ManagedObjects:
     """Plan for the hosts that are handed over, those on their way there, and those that may start."""
     side, served = seen.side, found.served
     incoming = [move for move in found.moves if move.direction is Direction.HAND_OVER]
@@ -41,7 +41,7 @@ def plan(seen: Observation, found: Survey) -> Upkeep:
     # A host with an obstacle is left to its checks.
     hosts = (kept & seen.dpus.keys()) | {name for name, _ in seen.plan.ports if name in starting and not drift}
     # Admit first: a prepared host that the DPUs may not act for is reported as a fault.
-    writes = [*_taints(seen, served), *_admission(side.live.get(admission.ROLE_REF), hosts)]
+    writes = [*_taints(seen, served), *_admission(side.live.get(impersonation.ROLE_REF), hosts)]
     # A policy must not come before the administrator's settings, or the SR-IOV operator would write the firmware.
     if hosts and all(each.ref != SRIOV_CONFIG_REF for each in drift):
         writes += [each for each in missing(seen.plan, hosts, side) if is_writable(each.ref)]
@@ -51,7 +51,7 @@ def plan(seen: Observation, found: Survey) -> Upkeep:
         host: _lines([*shared, *(warning(each.message) for each in obstacles if each.node in ("", host))])
         for host in kept
     }
-    return Upkeep(tuple(writes), lines | {"": _lines(map(warning, seen.plan.notes if waiting else ()))})
+    return ManagedObjects(tuple(writes), lines | {"": _lines(map(warning, seen.plan.notes if waiting else ()))})
 
 
 def _lines(findings: Iterable[Finding]) -> list[CheckLine]:
@@ -66,8 +66,10 @@ def _taints(seen: Observation, served: Collection[str]) -> Iterator[NeededChange
 
 def _admission(role: Obj | None, hosts: set[str]) -> Iterator[NeededChange]:
     """Let the DPUs act for the hosts. There is no role without node identity."""
-    admitted = set(admission.admitted_hosts(role))
+    admitted = set(impersonation.admitted_hosts(role))
     if role is not None and (new := sorted(hosts - admitted)):
         unchanged = {"resourceVersion": text_at(role, "metadata", "resourceVersion")}
-        patch = {"metadata": unchanged, "rules": admission.impersonation_rules(admitted | hosts)}
-        yield NeededChange(admission.ROLE_REF, patch, (f"the DPUs may act for {listed(new, len(new))}",), patch=patch)
+        patch = {"metadata": unchanged, "rules": impersonation.impersonation_rules(admitted | hosts)}
+        yield NeededChange(
+            impersonation.ROLE_REF, patch, (f"the DPUs may act for {listed(new, len(new))}",), patch=patch
+        )

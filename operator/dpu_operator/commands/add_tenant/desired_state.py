@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from dpu_operator.commands.add_tenant import revocation
 from dpu_operator.commands.add_tenant.admission import Admission, Consent, decide
 from dpu_operator.commands.check.plan import prerequisites
-from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
+from dpu_operator.commands.tenant_rbac import rbac_objects
 from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
-from dpu_operator.hosts.plan.mapped import find_hosts
+from dpu_operator.hosts.plan.discovery import find_hosts
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
@@ -130,7 +130,7 @@ def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: b
         admission=admission,
         warnings=(*admission.warnings, *shared, *denials),
         node_identity=uses_identity,
-        in_tenant=tuple(tenant_rbac.objects(purpose)),
+        in_tenant=tuple(rbac_objects.objects(purpose)),
         in_infra=tuple(_infra_objects(infra.namespace, clusters.installed)),
         resource=resource,
     )

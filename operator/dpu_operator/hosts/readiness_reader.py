@@ -4,7 +4,7 @@ import dataclasses
 import datetime as dt
 
 from dpu_operator.hosts.model import Inventory, Readiness
-from dpu_operator.hosts.plan.state import HostState
+from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, Visibility
