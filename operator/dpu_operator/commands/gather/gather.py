@@ -22,7 +22,7 @@ from dpu_operator.commands.gather.page import page
 from dpu_operator.commands.gather.plan import hidden_names, layout, summary
 from dpu_operator.commands.gather.plan.missing import Missing, grouped
 from dpu_operator.commands.gather.plan.redaction import Redaction, secret_values
-from dpu_operator.commands.status import fleet
+from dpu_operator.commands.status import fleet_reader
 from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, observe
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
@@ -113,7 +113,7 @@ async def _read(cluster: Cluster, tenant: str) -> _Known:
     console.warn("reading the infra cluster")
     missing = []
     try:
-        both: Sequence[fleet.Both] = await fleet.observe(cluster, tenant=tenant)
+        both: Sequence[fleet_reader.Both] = await fleet_reader.observe(cluster, tenant=tenant)
     except ApiError as error:  # other resources may still be readable
         both = ()
         missing.append(Missing(f"infra: the health of the DPUs: {error}."))

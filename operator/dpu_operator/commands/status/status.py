@@ -7,7 +7,7 @@ from typing import Any
 
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.commands.status import fleet
+from dpu_operator.commands.status import fleet_reader
 from dpu_operator.commands.status.options import StatusOptions
 from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, in_words, is_transition, observe
 from dpu_operator.kube.client import Cluster
@@ -68,7 +68,7 @@ async def read_tenants(cluster: Cluster, tenant: str = "") -> list[TenantStatus]
     console.progress("Reading the infra cluster …")
     try:
         with user_errors(cluster.access, "list nodes and ovnkubeconfigs"):
-            found = await fleet.observe(cluster, tenant=tenant, progress=progress)
+            found = await fleet_reader.observe(cluster, tenant=tenant, progress=progress)
     finally:
         console.progress("")
     return [observe(*both) for both in found]

@@ -10,7 +10,7 @@ from functools import cache
 
 import pytest
 
-from dpu_operator.commands.status import explain, fleet, names, status
+from dpu_operator.commands.status import explain, fleet_reader, names, status
 from dpu_operator.commands.status.options import StatusOptions
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.leader import PLACE
@@ -102,7 +102,7 @@ class Clusters:
             self.tenants[f"{space}.example:6443"] = copy_of(example_tenant_server())
         monkeypatch.setattr(status, "infra_access", lambda *_: None)
         monkeypatch.setattr(status, "Cluster", lambda _: self.infra)
-        monkeypatch.setattr(fleet, "Cluster", lambda access, **_: self.tenants[access.host])
+        monkeypatch.setattr(fleet_reader, "Cluster", lambda access, **_: self.tenants[access.host])
 
     def tenant(self, space):
         return self.tenants[f"{space}.example:6443"]

@@ -3,7 +3,7 @@
 import asyncio
 from unittest import mock
 
-from dpu_operator.commands.status import fleet
+from dpu_operator.commands.status import fleet_reader
 from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE
@@ -22,10 +22,10 @@ def read_by_commands(infra, tenant):
     server.now = of_tenant.now = lambda: infra.now
 
     async def read():
-        (both,) = await fleet.observe(server)
+        (both,) = await fleet_reader.observe(server)
         return observe(*both), await snapshot.infra_cluster(server, infra.config)
 
-    with mock.patch.object(fleet, "Cluster", return_value=of_tenant):
+    with mock.patch.object(fleet_reader, "Cluster", return_value=of_tenant):
         return asyncio.run(read())
 
 
