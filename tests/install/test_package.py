@@ -22,7 +22,7 @@ OWN = directories.REPOSITORY / ".venv/bin"
 OBSERVED = directories.REPOSITORY / "tests/unit/agent/output/observation-1.json"
 PACKAGED = {
     "operator/dpu_operator": "dpu_operator", "agent/dpu_agent": "dpu_agent", "shared/dpu_shared": "dpu_shared",
-    "systemd": "dpu_operator/systemd",
+    "systemd": "dpu_operator/systemd", "charts/dpu-network-operator/crd": "dpu_operator/crd",
 }  # fmt: skip
 """The repository's directories in the wheel, and their paths there."""
 SHOWN = [code_spans(command)[0] for _, command in rows(section(page("install.md"), "## The command"))]

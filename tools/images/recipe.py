@@ -49,7 +49,7 @@ class Recipe:
 
 
 AGENT = Recipe("dpu-agent", "agent", ("shared", "agent"))
-OPERATOR = Recipe("dpu-operator", "operator", ("shared", "operator", "systemd"))
+OPERATOR = Recipe("dpu-operator", "operator", ("shared", "operator", "systemd", "charts/dpu-network-operator/crd"))
 
 
 def tool() -> str:

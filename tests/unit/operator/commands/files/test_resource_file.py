@@ -7,8 +7,7 @@ import pytest
 import yaml
 
 from dpu_operator import plan as planning
-from dpu_operator.commands.files import hosts_field
-from dpu_operator.commands.files.resource_file import FIELDS, LIMIT, MAX_REPOSITORIES, REPOSITORY, load_config
+from dpu_operator.commands.files.resource_file import LIMIT, load_config
 from dpu_operator.commands.render import folder
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_shared.host_config import HostConfig
@@ -152,25 +151,11 @@ def test_field_at_the_wrong_level_is_reported(tmp_path, line, where):
     assert error.hint == f"Indent it: it belongs to {where}."
 
 
-def test_string_rules_match_the_crd():
-    described = {name: field for name, field in crd_spec()["properties"].items() if field["type"] != "object"}
-    repositories = described["allowedImageRepositories"]
-    assert repositories["maxItems"] == MAX_REPOSITORIES
-    described["allowedImageRepositories"] = repositories["items"]
-    fields = FIELDS | {"allowedImageRepositories": REPOSITORY}
-    assert set(described) == set(fields)
-    for name, field in fields.items():
-        rule = next(each for each in described[name]["x-kubernetes-validations"] if "matches" in each["rule"])
-        assert rule["rule"] == f"self.matches('{field.pattern}')", name
-        assert rule["message"] == f"{name} {field.problem}: {field.remedy[0].lower()}{field.remedy[1:]}"
-        assert described[name]["maxLength"] == field.longest
-
-
 @pytest.mark.parametrize(
     ("maintenance", "problem"),
     [
         ("{drainHosts: true}", "drainHosts must be Enabled or Disabled"),
-        ("{drainHost: Enabled}", "unknown field drainHost"),
+        ("{drainHost: Enabled}", "drainHost is not a field"),
         ("{maxUnavailable: 0}", "maxUnavailable must be an integer from 1 to 1000"),
         ("{maxUnavailable: 1001}", "maxUnavailable must be an integer from 1 to 1000"),
         ("{maxUnavailable: 10%}", "maxUnavailable must be an integer from 1 to 1000"),
@@ -217,7 +202,6 @@ def test_allowed_repositories_are_read(tmp_path):
     assert load_config(path)["spec"]["allowedImageRepositories"] == ["quay.io/a/b", "mirror:5000"]
 
 
-def test_hosts_fields_and_defaults_match_the_crd():
+def test_hosts_defaults_match_the_crd():
     fields = crd_spec()["properties"]["hosts"]
-    assert list(hosts_field.RULES) == list(fields["properties"])
     assert HostsSettings.from_spec({"hosts": schema_defaults(fields)}) == HostsSettings()
