@@ -376,7 +376,7 @@ def test_every_command_has_help_with_valid_examples(capsys):
         _, out, _ = run(capsys, *verb.split(), "--help")
         for line in re.findall(
             r"^.*?\bdpu-operator ((?:run|render|check|status|explain|tenant-rbac|hosts|delete-all)\b.*)$",
-            out.split("examples:")[1],
+            re.sub(r"\\\n +", "", out.partition("examples:")[2]),
             re.MULTILINE,
         ):
             command = re.split(r"\s{2,}|\s\|\s", line)[0]
