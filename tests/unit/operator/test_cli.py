@@ -348,7 +348,7 @@ def test_help_lists_every_option_and_has_examples(capsys, verb):
     code, out, err = run(capsys, *verb.split(), "--help")
     assert (code, err) == (0, "")
     for action in parsers()[verb]._actions:
-        assert all(option in out for option in action.option_strings), action
+        assert action.help == argparse.SUPPRESS or all(option in out for option in action.option_strings), action
         assert action.help or isinstance(action, argparse._SubParsersAction), action
     assert "\nexamples:\n" in out
     assert f"\n  dpu-operator {verb}".rstrip() in out
@@ -381,6 +381,14 @@ def test_every_command_has_help_with_valid_examples(capsys):
         ):
             command = re.split(r"\s{2,}|\s\|\s", line)[0]
             assert callable(parsers()[""].parse_args(command.split()).action)
+
+
+@pytest.mark.parametrize("cluster", ["tenant", "infra"])
+def test_render_accepts_the_released_folder_options_and_all_abbreviations(cluster):
+    option, parser = f"--{cluster}-dir", parsers()["render"]
+    for length in range(3, len(option) + 1):
+        for words in ([option[:length], "folder"], [f"{option[:length]}=folder"]):
+            assert getattr(parser.parse_args(words), cluster) == "folder"
 
 
 def test_help_documents_the_exit_codes(capsys):

@@ -20,8 +20,8 @@ examples:
   dpu-operator render                                    render the built-in example
   oc adm inspect ns/openshift-ovn-kubernetes networks.operator.openshift.io/cluster \\
       clusterversions.config.openshift.io/version nodes --dest-dir=tenant
-  dpu-operator render --tenant tenant                    render the objects for that tenant's DPUs
-  dpu-operator render -f config.yaml --tenant tenant --infra infra -o json
+  dpu-operator render --tenant-dir tenant                render the objects for that tenant's DPUs
+  dpu-operator render -f config.yaml --tenant-dir tenant --infra-dir infra -o json
 """
 
 
@@ -41,12 +41,8 @@ def add(commands: Commands) -> None:
         type=non_empty,
         help="the OVNKubeConfig, - for standard input; default: the example",
     )
-    command.add_argument(
-        "--tenant", metavar="DIR", type=non_empty, help="the tenant cluster's objects; default: the example"
-    )
-    command.add_argument(
-        "--infra", metavar="DIR", type=non_empty, help="the infra cluster's objects (pool, Nodes, …); default: assumed"
-    )
+    _add_folder(command, "tenant", "a folder with the tenant cluster's objects; default: the example")
+    _add_folder(command, "infra", "a folder with the infra cluster's objects, such as Nodes; default: a typical pool")
     add_host_configuration(command)
     add_output(
         command, "yaml", "json",
@@ -57,6 +53,13 @@ def add(commands: Commands) -> None:
         help="show the private keys of central OVN, which `kubectl apply` needs; default: hidden on a terminal",
     )  # fmt: skip
     bind(command, RenderOptions, _run)
+
+
+def _add_folder(command: argparse.ArgumentParser, cluster: str, text: str) -> None:
+    """Add --CLUSTER-dir, with --CLUSTER of earlier releases and its abbreviations, which would now be ambiguous."""
+    command.add_argument(f"--{cluster}-dir", f"--{cluster}", dest=cluster, metavar="DIR", type=non_empty, help=text)
+    for length in range(1, len(cluster)):
+        command.add_argument(f"--{cluster[:length]}", dest=cluster, type=non_empty, help=argparse.SUPPRESS)
 
 
 def _run(options: RenderOptions) -> int:

@@ -72,7 +72,7 @@ def _plan(options: RenderOptions) -> TenantPlan:
     if options.filename and not options.tenant:
         raise UserError(
             "The objects of that OVNKubeConfig's tenant are missing.",
-            "Name their folder with --tenant, or leave out -f to see the example.",
+            "Name their folder with --tenant-dir, or leave out -f to see the example.",
         )
     with importlib.resources.as_file(importlib.resources.files("dpu_operator") / "examples") as examples:
         config = load_config(Path(options.filename) if options.filename else examples / "ovnkubeconfig.yaml")
@@ -102,7 +102,7 @@ def _plan(options: RenderOptions) -> TenantPlan:
 
 
 def _default_pool(config: Obj) -> dict[Ref, Obj]:
-    """Return a typical MachineConfigPool, for use without --infra."""
+    """Return a typical MachineConfigPool, for use without --infra-dir."""
     name = config["spec"]["poolName"]
     return {Ref(MACHINE_CONFIG_POOL, None, name): pool_state.of_role(name)}
 
