@@ -19,14 +19,15 @@ examples:
   dpu-agent apply --dry-run -o json         the same as JSON
   dpu-agent apply                           apply the configuration once, verifying each step
   dpu-agent status                          query the running agent, or inspect this machine if none is running
-  dpu-agent observe -o json > dpu.json      save a DPU's state, then on any machine:
-  dpu-agent plan --from dpu.json            show the plan for that state
+  dpu-agent observe -o json > dpu.json      save a DPU's state
+  dpu-agent plan --from dpu.json            show the plan for that state, on any machine
   dpu-agent run --log-format json           run as a service
 
 exit codes:
   0    success
   1    error, invalid command line, or the DPU is not ready
-  2    changes are needed (--dry-run, plan), or steps are held back (apply)
+  2    changes are needed (--dry-run, plan), or steps are held back (apply). Unlike in dpu-operator, 2 never
+       means an invalid command line
   130  interrupted by Ctrl-C
 """
 _APPLY_EPILOG = """\
@@ -37,10 +38,10 @@ examples:
   dpu-agent apply --retry-for 0             do not wait for a busy eswitch or a missing bridge
 
 exit codes:
-  --dry-run:  0 nothing to do; 2 changes are needed; 1 an error, or a problem that the agent cannot fix
-  otherwise:  0 fully configured; 2 steps are held back for a reboot or approval; 1 a step failed or is blocked
-  --stage early also exits with 2 if it leaves a slow unused port to the service
-  an invalid command line also exits with 1
+  0  the DPU is fully configured; with --dry-run: nothing to do
+  1  an error, an invalid command line, a failed or blocked step, or a problem that the agent cannot fix
+  2  steps are held back for a reboot or approval; with --dry-run: changes are needed; with --stage early, also: a
+     slow, unused port was left for `dpu-agent run` to configure
 """
 _RUN_EPILOG = """\
 endpoints: /livez /readyz /status /plan /metrics, described at /openapi.json
@@ -58,10 +59,13 @@ _OBSERVE_EPILOG = (
 )
 _PLAN_EPILOG = """\
 examples:
-  dpu-agent observe -o json > dpu.json      on the DPU
-  dpu-agent plan --from dpu.json            anywhere
+  dpu-agent observe -o json > dpu.json      save the state, on the DPU
+  dpu-agent plan --from dpu.json            show its plan, on any machine
 
-exit codes: 0 nothing to do; 2 changes are needed; 1 an error, or a problem that the agent cannot fix.
+exit codes:
+  0  nothing to do
+  1  an error, an invalid command line, or a problem that the agent cannot fix
+  2  changes are needed
 """
 
 
@@ -134,7 +138,7 @@ def _parser(first_argument: str = "") -> argparse.ArgumentParser:
         formatter_class=HelpFormatter,
     )
     parser.add_argument("--version", action="version", version=f"dpu-agent {__version__}")
-    commands = parser.add_subparsers(required=True, metavar="COMMAND")
+    commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
     known = {"run": _run, "apply": _apply, "status": _status, "observe": _observe, "plan": _plan}
     for add in [known[first_argument]] if first_argument in known else known.values():
         add(commands)
@@ -163,7 +167,7 @@ def _run(commands: "argparse._SubParsersAction[_Parser]") -> None:
     run = _add(commands, "run", "keep this machine configured until SIGTERM", epilog=_RUN_EPILOG)
     _root(run)
     _address(run, "listen")
-    run.add_argument("--log-format", choices=("text", "json"), default="text", help="default: text")
+    run.add_argument("--log-format", choices=("text", "json"), default="text", help="the log format; default: text")
     run.set_defaults(action=_do_run)
 
 
@@ -219,12 +223,15 @@ def _root(command: argparse.ArgumentParser) -> None:
 def _stage(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--stage", choices=("early", "late"), default="late",
-        help="early: eswitches and udev rules only, before NetworkManager and Open vSwitch; default: late, everything",
+        help="early: only eswitches and udev rules, before NetworkManager and Open vSwitch start; "
+"late (the default): everything",
     )  # fmt: skip
 
 
 def _output(command: argparse.ArgumentParser) -> None:
-    command.add_argument("-o", "--output", choices=("text", "json"), default="text", help="default: text")
+    command.add_argument(
+        "-o", "--output", choices=("text", "json"), default="text", help="the output format; default: text"
+    )
 
 
 def _address(command: argparse.ArgumentParser, what: str) -> None:

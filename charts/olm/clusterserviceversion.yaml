@@ -29,7 +29,7 @@ metadata:
 spec:
   displayName: DPU Network Operator
   description: |
-    An NVIDIA BlueField-2 DPU is a worker node of this cluster, and the host that it sits in is a worker node of another,
+    An NVIDIA BlueField-2 or -3 DPU is a worker node of this cluster, and the host that it sits in is a worker node of another,
     the tenant. This operator lets the DPU do the host's networking: the tenant's OVN-Kubernetes runs for the host on its DPU.
 
     **Before the installation**, the DPUs are worker nodes of this cluster, and a MachineConfigPool of yours selects them.

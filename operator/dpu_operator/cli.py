@@ -20,22 +20,35 @@ from dpu_shared import completion, console
 from dpu_shared.errors import UserError
 from dpu_shared.help_text import HelpFormatter
 
-_EPILOG = """\
-examples:
-  dpu-operator render                                    render the built-in example tenant
-  dpu-operator render --tenant DIR                       render a tenant from a folder of YAML files
-  dpu-operator check -f config.yaml                      check the prerequisites in both clusters
-  dpu-operator check --tenant-kubeconfig FILE            check a tenant kubeconfig's permissions and expiry
-  dpu-operator add-tenant -f FILE --tenant-context NAME  set up a tenant in both clusters, or renew its tokens
-  dpu-operator tenant-rbac -f config.yaml                print the accounts and roles to create in the tenant
-  dpu-operator hosts list --tenant-context NAME          show which hosts use their DPUs
-  dpu-operator verify HOST --tenant-context NAME         prove the network of a host with real traffic
-  dpu-operator gather                                    collect support data from both clusters and the DPUs
-  dpu-operator run                                       run the operator, with the pod's ServiceAccount
-  dpu-operator delete-all                                delete every OVNKubeConfig before uninstalling
+_DESCRIPTION = """\
+Joins NVIDIA BlueField-2 and -3 DPUs to the OVN-Kubernetes network of their hosts. The DPUs are nodes of the infra
+cluster, and their hosts are nodes of a tenant cluster. One OVNKubeConfig in the infra cluster describes each tenant.
 
-exit codes: 0 success; 1 error; 2 invalid command line; 3 the command ran, but found that something the DPUs need
-is missing.
+commands by task:
+  setup        check, add-tenant (or tenant-rbac), hosts manifests
+  daily use    status, explain, hosts list, hosts preview
+  repairs      verify, gather, hosts take-back, hosts hand-over
+  other        render, run, delete-all, completion
+"""
+_EPILOG = """\
+Run `dpu-operator COMMAND --help` for the options of a command.
+
+examples:
+  dpu-operator render                                    try it without a cluster, on the built-in example
+  dpu-operator check -f config.yaml                      check the prerequisites in both clusters
+  dpu-operator add-tenant -f FILE --tenant-context NAME  set up a tenant in both clusters
+  dpu-operator status                                    show the health of every DPU and host
+  dpu-operator explain dpu-host-1                        find out why a host has no network
+  dpu-operator verify HOST --tenant-context NAME         test the network of a host with real traffic
+  dpu-operator gather                                    collect data for a support case
+
+exit codes:
+  0    success
+  1    error
+  2    invalid command line (unlike dpu-agent, where 2 means that changes are needed)
+  3    the command ran, but found a problem, such as a missing prerequisite or an unhealthy DPU
+  4    --timeout expired (hosts hand-over and take-back)
+  130  interrupted by Ctrl-C
 """
 
 
@@ -64,15 +77,15 @@ def _parse(argv: Sequence[str]) -> argparse.Namespace:
 def _parser(*, host_flags: bool = False, hidden: bool = False) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="dpu-operator",
-        description="Joins BlueField-2 DPUs of this infra cluster to the OVN-Kubernetes of tenant clusters.",
+        description=_DESCRIPTION,
         epilog=_EPILOG,
         formatter_class=HelpFormatter,
     )
     parser.add_argument("--version", action="version", version=f"dpu-operator {__version__}")
     parser.add_argument("--debug", action="store_true", help="show a traceback with an error")
-    commands = parser.add_subparsers(required=True, metavar="COMMAND")
+    commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
     of_hosts = superseded_flags if host_flags else hosts
-    for command in (run, render, check, status, gather, add_tenant, tenant_rbac, of_hosts, verify, delete_all):
+    for command in (check, add_tenant, tenant_rbac, of_hosts, status, verify, gather, render, run, delete_all):
         command.add(commands)
     completion.add(commands, parser)
     if hidden:

@@ -391,6 +391,11 @@ def test_render_accepts_the_released_folder_options_and_all_abbreviations(cluste
             assert getattr(parser.parse_args(words), cluster) == "folder"
 
 
+def test_help_assigns_every_command_to_a_task():
+    by_task = parsers()[""].description.partition("commands by task:")[2]
+    assert [name for name in parsers() if name.partition(" ")[0] not in by_task] == []
+
+
 def test_help_documents_the_exit_codes(capsys):
     _, out, _ = run(capsys, "--help")
     for code in ("0 success", "1 error", "2 invalid command line", "3 the command ran"):

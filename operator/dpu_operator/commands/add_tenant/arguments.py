@@ -16,7 +16,7 @@ from dpu_operator.commands.common.arguments import (
 )
 
 _EPILOG = """\
-It checks both clusters, shows what it will change and, on a terminal, prompts for confirmation. Then it applies:
+The command checks both clusters, shows its changes and, on a terminal, prompts for confirmation. Then it applies:
 
 - in the tenant, the two accounts of `dpu-operator tenant-rbac`, for the tenant's release and the DPUs' hosts
 - in infra, the namespace, the operator's binding there, a Secret with a new token for each account, and the resource
@@ -31,7 +31,7 @@ examples:
   dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig   show changes, confirm, apply
   dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig --dry-run   print the objects
   dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig --days 30 --yes -o json
-  dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig --shut-out dpu-2     after a theft
+  dpu-operator add-tenant -f config.yaml --tenant-context tenant-1 --shut-out dpu-2   revoke the access of a stolen DPU
 """
 
 
@@ -51,7 +51,8 @@ def add(commands: Commands) -> None:
     )  # fmt: skip
     command.add_argument(
         "--certificate-authority", metavar="FILE", type=non_empty,
-        help="the CA of the tenant's API server; default: the Secret's while it works, else your kubeconfig's",
+        help="the CA of the tenant's API server; default: the CA in the existing Secret if it still works, "
+"else the one in your kubeconfig",
     )  # fmt: skip
     for option, name, text in (
         ("--admit", "HOST", "confirm that the DPUs may act for this new host"),
@@ -64,18 +65,20 @@ def add(commands: Commands) -> None:
         completes(action, "dpus" if name == "DPU" else "hosts")
     command.add_argument("--revoke", action="store_true", help="make all earlier tokens of both accounts invalid")
     command.add_argument(
-        "--rebuilt", action="store_true", help="accept a tenant with another cluster ID; the old one loses its DPUs"
+        "--rebuilt",
+        action="store_true",
+        help="accept a reinstalled tenant, whose cluster ID has changed; the old cluster loses its DPUs",
     )
     command.add_argument(
         "--dpu-credential", choices=("certificate", "token"),
-        help="whether each DPU gets a certificate for its own host, or all share a token; default: as before, or "
+        help="whether each DPU gets a certificate for its own host, or all share a token; default: unchanged, or "
         "certificate for a new tenant with node identity",
     )  # fmt: skip
     add_token_renewal(command, default=None)
     command.add_argument(
         "--days",
         type=number(1, 3650),
-        help="how long each token is valid; default: as before, or 90, or 365 without renewal",
+        help="how many days each token is valid; default: unchanged, at first 90, or 365 with --token-renewal off",
     )
     command.add_argument("--dry-run", action="store_true", help="change nothing, and print the objects without tokens")
     add_yes(command)

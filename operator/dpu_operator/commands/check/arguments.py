@@ -54,7 +54,7 @@ def add(commands: Commands) -> None:
     add_infra_cluster(command, alias="--infra")
     command.add_argument(
         "--tenant-namespace", metavar="NAME", default=_TENANT_NAMESPACE, type=lambda text: text or _TENANT_NAMESPACE,
-        help="default: openshift-ovn-kubernetes",
+        help="the namespace of OVN-Kubernetes in the tenant; default: %(default)s",
     )  # fmt: skip
     command.add_argument(
         "--upgrade-to", metavar="RELEASE", type=_release,

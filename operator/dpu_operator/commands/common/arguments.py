@@ -47,14 +47,15 @@ def typed(options: type[_Options], parsed: argparse.Namespace, **instead: object
 
 
 def add_filename(command: ArgumentParser, *, required: bool = True) -> None:
-    text = "the OVNKubeConfig; - for standard input" + ("" if required else "; default: the one in the infra cluster")
+    text = "a file with the OVNKubeConfig, or - for standard input"
+    text += "" if required else "; default: the resource in the infra cluster"
     command.add_argument("-f", "--filename", metavar="FILE", required=required, type=non_empty, help=text)
 
 
 def add_resource(command: ArgumentParser, *, released_names: bool = False) -> None:
     """Add the options of `ResourceOptions`."""
     add_both_clusters(command, released_names=released_names)
-    add_tenant_filter(command, "the OVNKubeConfig; required only if several belong to the tenant")
+    add_tenant_filter(command, "the OVNKubeConfig in the infra cluster; required only if the tenant has several")
     add_filename(command, required=False)
 
 
@@ -71,7 +72,7 @@ def add_tenant_cluster(
     command.add_argument(*filter(None, ("--tenant-kubeconfig", alias)), metavar="FILE", type=non_empty, help=text)
     command.add_argument(
         "--tenant-context", metavar="NAME", type=non_empty,
-        help="the tenant's context in that kubeconfig, or without one in $KUBECONFIG or ~/.kube/config",
+        help="the tenant's context in --tenant-kubeconfig if given, else in $KUBECONFIG or ~/.kube/config",
     )  # fmt: skip
 
 
@@ -102,7 +103,7 @@ def add_host_configuration(command: ArgumentParser) -> None:
     )  # fmt: skip
 
 
-def add_output(command: ArgumentParser, *formats: str, text: str = "default: %(default)s") -> None:
+def add_output(command: ArgumentParser, *formats: str, text: str = "the output format; default: %(default)s") -> None:
     """Add -o. The first format is the default, and `text` is the help."""
     command.add_argument("-o", "--output", choices=formats, default=formats[0], help=text)
 
@@ -113,7 +114,7 @@ def add_token_renewal(command: argparse.ArgumentParser, default: str | None = "o
         dest="renewal",
         choices=("on", "off"),
         default=default,
-        help=f"whether the operator may renew the tokens of both accounts; default: {default or 'as before, or on'}",
+        help=f"whether the operator may renew both accounts' tokens; default: {default or 'unchanged, at first on'}",
     )
 
 

@@ -28,16 +28,26 @@ from dpu_operator.commands.hosts.options import (
     WorkloadOptions,
 )
 
+_DESCRIPTION = """\
+Prepare the hosts of a tenant, hand their network over to their DPUs, and take it back.
+
+The recommended way is to list the hosts in spec.hosts of the OVNKubeConfig, and let the operator move them. Apply the
+output of `manifests` in the tenant, check a change with `preview`, and follow it with `list`.
+
+The verbs `prepare`, `hand-over` and `take-back` do that work from your terminal. They are for repairs and exceptions,
+such as a tenant that does not permit the operator to reboot its hosts.
+"""
 _EPILOG = """\
-Each verb acts as the tenant's administrator, and finds the tenant's OVNKubeConfig in the infra cluster. One that
-changes something shows what, and prompts. Without a terminal, it changes nothing unless you add --yes.
+All verbs except `manifests` need the kubeconfig or context of the tenant's administrator. A verb shows its changes and
+prompts before it makes them. Without a terminal, it changes nothing unless you add --yes.
 
 The options of earlier releases, such as --apply and --hand-over, still work. Add --help to any of them.
 
 examples:
-  dpu-operator hosts list --tenant-context tenant-1
-  dpu-operator hosts prepare --tenant-kubeconfig tenant-admin.kubeconfig
-  dpu-operator hosts hand-over --all --max-unavailable 10 --tenant-context tenant-1
+  dpu-operator hosts manifests -f config.yaml --release 4.23           print what the tenant needs for spec.hosts
+  dpu-operator hosts preview -f config.yaml --tenant-context tenant-1  show what the operator would do
+  dpu-operator hosts list --tenant-context tenant-1 --watch            follow its progress
+  dpu-operator hosts take-back dpu-host-0 --tenant-context tenant-1    take a host back from your terminal
 """
 _LIST_EPILOG = """\
 examples:
@@ -51,7 +61,7 @@ of each card, as the tenant's SR-IOV network operator reports them. It applies, 
 - MachineConfigPool dpu-host, and a MachineConfig that switches off Open vSwitch on its nodes
 - settings of the SR-IOV network operator and of OpenShift's network operator
 - NetworkAttachmentDefinition default/dpu, the network of the hosts' pods
-- from 4.23 on, admission policies that give pods their virtual function, where their namespace has the label
+- from OpenShift 4.23 on, admission policies that give pods their virtual function, where their namespace has the label
   dpu.openshift.io/virtual-functions
 - a label on each host, and SriovNetworkNodePolicies that divide the virtual functions of its card
 
@@ -65,12 +75,20 @@ examples:
   dpu-operator hosts prepare --tenant-context tenant-1 --print json | jq .obstacles
 """
 _MOVE_EPILOG = """\
-The command first checks whether that can succeed. Then it cordons, drains and reboots each host, and uncordons it when
+This verb is for repairs and exceptions. Normally, edit spec.hosts and let the operator move the hosts.
+
+The command first checks that the hosts can move. Then it cordons, drains and reboots each host, and uncordons it when
 its network works. One host goes first, then up to --max-unavailable at a time, as far as their MachineConfigPool
 allows. After a failure no further host starts. An interrupted command resumes when you run it again, and a finished
 one changes nothing.{more}
 
-exit codes: 0 done; 1 an error; 3 a check failed, or an opposite command took over; 4 --timeout expired; 130 interrupted
+exit codes:
+  0    done
+  1    error
+  2    invalid command line
+  3    a check failed, or another command began to move a host in the opposite direction
+  4    --timeout expired
+  130  interrupted by Ctrl-C
 
 examples:
   dpu-operator hosts {verb} dpu-host-0 --tenant-context tenant-1 --dry-run
@@ -92,7 +110,7 @@ examples:
   dpu-operator hosts workload shop/deployment/web --tenant-context tenant-1 --undo --dry-run
 """
 _MANIFESTS_EPILOG = """\
-It reads no cluster, so the output can be kept in Git. It has two parts:
+The command reads no cluster, so the output can be kept in Git. It has two parts:
 
   settings     what `hosts prepare` applies for all hosts: their pool, their MachineConfig and a network. The
                pool's maxUnavailable, which also applies to upgrades, is that of spec.hosts. Comments have the commands
@@ -105,7 +123,7 @@ examples:
   dpu-operator hosts manifests -f config.yaml --only permissions      if `hosts prepare` maintains the settings
 """
 _PREVIEW_EPILOG = """\
-It changes nothing, and ignores spec.hosts.paused. It runs the checks for all hosts, and prints each failure and warning
+The command changes nothing, and ignores spec.hosts.paused. It checks all hosts, and prints each failure and warning
 on standard error, or under `checks` in JSON. A failed check does not change the exit code.
 
 examples:
@@ -115,10 +133,9 @@ SUMMARY = "prepare a tenant's hosts, and hand them over to their DPUs"
 
 
 def add(commands: Commands) -> None:
-    description = "Prepare the hosts of a tenant for their DPUs, hand them over, and take them back."
-    command = add_command(commands, "hosts", summary=SUMMARY, description=description, epilog=_EPILOG)
-    verbs = command.add_subparsers(required=True, metavar="VERB")
-    _add_list(_add_verb(verbs, "list", "show where each host stands", _LIST_EPILOG))
+    command = add_command(commands, "hosts", summary=SUMMARY, description=_DESCRIPTION, epilog=_EPILOG)
+    verbs = command.add_subparsers(title="verbs", required=True, metavar="VERB")
+    _add_list(_add_verb(verbs, "list", "show which hosts use their DPUs", _LIST_EPILOG))
     _add_prepare(_add_verb(verbs, "prepare", "apply what the tenant needs for the hosts of its DPUs", _PREPARE_EPILOG))
     for verb, network, more in (
         ("hand-over", "the network of their DPUs", ""),
@@ -139,8 +156,8 @@ def _add_verb(verbs: Commands, name: str, summary: str, epilog: str) -> Argument
 
 
 def _add_list(command: ArgumentParser) -> None:
-    _add_selector(command, "only the hosts")
-    command.add_argument("-w", "--watch", action="store_true", help="keep running: a live table on a terminal")
+    _add_selector(command, "show only the hosts")
+    command.add_argument("-w", "--watch", action="store_true", help="keep running, and show each change")
     add_resource(command)
     add_output(command, "text", "json")
     bind(command, ListOptions, list_hosts)
@@ -177,7 +194,9 @@ def _add_remove(command: ArgumentParser) -> None:
 
 
 def _add_workload(command: ArgumentParser) -> None:
-    command.add_argument("workload", metavar="WORKLOAD", type=workload, help="such as shop/deployment/web")
+    command.add_argument(
+        "workload", metavar="WORKLOAD", type=workload, help="NAMESPACE/KIND/NAME, such as shop/deployment/web"
+    )
     command.add_argument("--undo", action="store_true", help="remove what the command has added")
     add_confirmation(command, "the patch")
     add_tenant_cluster(command)
@@ -188,12 +207,12 @@ def _add_manifests(command: ArgumentParser) -> None:
     add_filename(command)
     command.add_argument(
         "--release", metavar="VERSION", type=non_empty,
-        help="the tenant's release. Required from 4.23 on, which needs two more policies",
+        help="the tenant's OpenShift version, such as 4.23; required for 4.23 and later, which need two more policies",
     )  # fmt: skip
     command.add_argument("--only", choices=("settings", "permissions"), help="print only this part")
     command.add_argument(
         "--host-label", metavar="KEY=VALUE", type=label, default="network.operator.openshift.io/dpu-host=",
-        help="the tenant's label for hosts, if it has its own",
+        help="the Node label that marks hosts with a DPU in the tenant; default: %(default)s",
     )  # fmt: skip
     command.add_argument(
         "--keep-firmware-plugin", action="store_true",
@@ -225,15 +244,15 @@ def add_settings(command: ArgumentParser) -> None:
     )  # fmt: skip
     command.add_argument(
         "--primary-networks", metavar="NUMBER", type=number(0, 999),
-        help="from 4.23 on: prepare the hosts for this many primary user-defined networks. Each takes a virtual\n"
+        help="prepare the hosts for this many primary user-defined networks (OpenShift 4.23+). Each takes a virtual\n"
         "function of every host. It can change only while no host is handed over; default: unchanged, at first 0",
     )  # fmt: skip
 
 
 def add_rollout(command: ArgumentParser) -> None:
     which = command.add_mutually_exclusive_group()
-    which.add_argument("--all", action="store_true", help="instead of names: all hosts")
-    _add_selector(which, "instead of names: the hosts")
+    which.add_argument("--all", action="store_true", help="select all hosts, instead of naming them")
+    _add_selector(which, "select the hosts")
     command.add_argument(
         "--max-unavailable", metavar="NUMBER", type=number(1),
         help="how many hosts to move at a time, after the first; default: 1",
@@ -244,7 +263,7 @@ def add_rollout(command: ArgumentParser) -> None:
     )  # fmt: skip
     command.add_argument(
         "--allow-stranded", metavar="WORKLOAD", nargs="+", type=_stranded, action="extend", default=[],
-        help="go on although these workloads, such as shop/statefulset/db, are left Pending or without a\n"
+        help="continue even if these workloads, such as shop/statefulset/db, are left Pending or without a\n"
         "network; `all` accepts that for every workload",
     )  # fmt: skip
 
@@ -259,8 +278,8 @@ def _add_selector(command: "argparse._ActionsContainer", which: str) -> None:
 def add_verification(command: ArgumentParser) -> None:
     command.add_argument(
         "--verify", action=argparse.BooleanOptionalAction,
-        help="test each host as `dpu-operator verify` does, before it is uncordoned; default: for several hosts,\n"
-        "and for one whose verification has failed or was interrupted",
+        help="test each host as `dpu-operator verify` does, before it is uncordoned; default: on if several hosts\n"
+        "are selected, and for a host whose verification has failed or was interrupted",
     )  # fmt: skip
     command.add_argument(
         "--verify-label", metavar="KEY=VALUE", type=label, action="append", default=[],

@@ -41,13 +41,21 @@ def add(commands: Commands) -> None:
     add_both_clusters(command, released_names=True)
     what = command.add_mutually_exclusive_group()
     for option, verb in (("--apply", "prepare"), ("--remove", "remove"), ("--list", "list")):
-        what.add_argument(option, action="store_true", help=f"like the verb {verb}")
+        what.add_argument(option, action="store_true", help=f"superseded by `hosts {verb}`")
     for verb in ("hand-over", "take-back"):
         what.add_argument(
-            f"--{verb}", metavar="HOST", nargs="*", type=non_empty, action="extend", help=f"like the verb {verb}"
+            f"--{verb}",
+            metavar="HOST",
+            nargs="*",
+            type=non_empty,
+            action="extend",
+            help=f"superseded by `hosts {verb}`",
         )
     command.add_argument(
-        "--workload", metavar="WORKLOAD", type=verbs.workload, help="print the patch of the verb workload as a command"
+        "--workload",
+        metavar="WORKLOAD",
+        type=verbs.workload,
+        help="print a command that patches this workload so that its pods can run on hosts",
     )
     command.add_argument("--undo", action="store_true", help="with --workload: print the command that reverses it")
     verbs.add_settings(command)

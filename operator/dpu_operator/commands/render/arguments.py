@@ -39,7 +39,7 @@ def add(commands: Commands) -> None:
         "--filename",
         metavar="FILE",
         type=non_empty,
-        help="the OVNKubeConfig, - for standard input; default: the example",
+        help="a file with the OVNKubeConfig, or - for standard input; default: the example",
     )
     _add_folder(command, "tenant", "a folder with the tenant cluster's objects; default: the example")
     _add_folder(command, "infra", "a folder with the infra cluster's objects, such as Nodes; default: a typical pool")

@@ -31,14 +31,14 @@ def add(commands: Commands) -> None:
     command = add_command(
         commands,
         "run",
-        summary="reconcile every OVNKubeConfig of the infra cluster, until SIGTERM",
+        summary="run the operator itself, as its pod does",
         description="Reconcile every OVNKubeConfig of the infra cluster, until SIGTERM. If another operator is\n"
         "already the leader, wait until it stops.",
         epilog=_EPILOG,
     )
     add_infra_cluster(command)
     add_host_configuration(command)
-    command.add_argument("--log-format", choices=("text", "json"), default="text", help="default: text")
+    command.add_argument("--log-format", choices=("text", "json"), default="text", help="the log format; default: text")
     command.add_argument("--verbose", action="store_true", help="enable debug logging")
     command.add_argument(
         "--liveness",

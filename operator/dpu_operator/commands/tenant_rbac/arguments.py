@@ -13,7 +13,7 @@ from dpu_operator.commands.common.arguments import (
 from dpu_operator.commands.tenant_rbac.options import RbacOptions
 
 _EPILOG = """\
-It defines two ServiceAccounts with minimal permissions in namespace dpu-network-operator of the tenant:
+The output defines two ServiceAccounts with minimal permissions in namespace dpu-network-operator of the tenant:
 
 - dpu-operator, for spec.kubeConfigFile. It watches nodes and the named objects that the DPUs need. It may request
   tokens for these two accounts, writes nothing else, and cannot read Secret ovn-ca. If the file enables
@@ -50,13 +50,13 @@ def add(commands: Commands) -> None:
     )
     add_infra_cluster(command, text="the infra cluster's kubeconfig, to include the hosts that its DPUs serve")
     command.add_argument(
-        "--release", metavar="VERSION", type=non_empty, help="the tenant's release, such as 4.13 or 4.20.3"
+        "--release", metavar="VERSION", type=non_empty, help="the tenant's OpenShift version, such as 4.13 or 4.20.3"
     )
     command.add_argument(
         "--node-identity",
         choices=("on", "off"),
         default="on",
-        help="whether the tenant uses it; default: on, since 4.14",
+        help="whether ovnkube in the tenant has a certificate for each node, as it does since 4.14; default: on",
     )
     command.add_argument(
         "--card-macs", action="store_true",

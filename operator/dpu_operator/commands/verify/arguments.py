@@ -42,7 +42,7 @@ def add(commands: Commands) -> None:
     command = add_command(
         commands,
         "verify",
-        summary="prove a host's network with real traffic",
+        summary="test a host's network with real traffic",
         description="Send real traffic from short-lived pods on a host, and report whether its DPU offloads it.",
         epilog=_EPILOG,
     )
