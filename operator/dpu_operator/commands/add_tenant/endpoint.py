@@ -110,7 +110,7 @@ def changed_parts(entry: Obj, stored: Obj | None) -> list[str]:
 
 
 def warnings(entry: Obj, stored: Obj | None, admin: Access) -> Iterator[str]:
-    """Yield why a new entry may work only on this machine."""
+    """Yield a warning if a new kubeconfig entry depends on this machine's loopback address, proxy or trust store."""
     if stored and not changed_parts(entry, stored):
         return
     server = text_at(entry, "server")

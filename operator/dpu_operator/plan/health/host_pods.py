@@ -132,7 +132,10 @@ def _remedy(lost: Sequence[Obj]) -> str:
     if len(recreated) > NAMED:
         parts.append("This message then names the next pods.")
     if alone := [full_name(pod) for pod in lost if not is_recreatable(pod)]:
-        parts.append(f"Recreate {listed(alone, NAMED)} yourself: no controller would, or it is a virtual machine.")
+        parts.append(
+            f"Recreate {listed(alone, NAMED)} yourself. "
+            "Static pods, virtual machines and pods without a controller are not recreated automatically."
+        )
     return " ".join(parts)
 
 
