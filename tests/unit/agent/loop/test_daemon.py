@@ -10,6 +10,7 @@ import socket
 import threading
 import time
 from contextlib import asynccontextmanager, suppress
+from unittest import mock
 
 import pytest
 
@@ -66,7 +67,7 @@ class Operator:
 class Service:
     """One daemon on a fake machine, in the test's own loop."""
 
-    def __init__(self, tmp_path, world, config=REBOOT, read_settings=lambda _: None, **pace):
+    def __init__(self, tmp_path, world, config=REBOOT, read_settings=lambda _: None, *, clock=time.monotonic, **pace):
         self.part = Part(world)
         self.operator = Operator()
         self.root = configured(tmp_path / "root", config)
@@ -78,7 +79,7 @@ class Service:
             machine=self.part.machine(),
             pipeline=Pipeline(self.part),
             retries=retries,
-            clock=time.monotonic,
+            clock=clock,
             drained=lambda: self.operator.host_drained,
             lock_path=tmp_path / "lock",
         )
@@ -87,6 +88,7 @@ class Service:
             machine=self.part.machine(),
             reporter=self.operator,
             read_settings=read_settings,
+            clock=clock,
             pace=LoopTiming(**(usual | pace)),
         )
 
@@ -302,19 +304,43 @@ async def test_sigterm_exits_while_a_step_hangs(tmp_path):
         await until(lambda: not service.daemon._worker.busy)
 
 
+async def test_slow_iteration_reports_its_progress(tmp_path):
+    service, released = Service(tmp_path, w.portless(), slow_iteration=0.01), threading.Event()
+    step_started = threading.Event()
+    service.part.before = lambda _: (step_started.set(), released.wait(TIMEOUT))
+    call = service.daemon._worker.call
+
+    async def call_and_wait_for_the_step(work):
+        """Block the event loop, so that the timer cannot fire before there is a plan to report."""
+        task = asyncio.ensure_future(call(work))
+        asyncio.get_running_loop().call_soon(step_started.wait, TIMEOUT)
+        return await task
+
+    service.daemon._worker.call = call_and_wait_for_the_step
+    async with service.running():
+        try:
+            await waiting.until(lambda: service.operator.reports)
+        finally:
+            released.set()
+    assert service.operator.reports[0].state is State.PROGRESSING
+
+
 async def test_hanging_step_is_reported(tmp_path):
-    service, released = Service(tmp_path, w.portless(), hang=0.3, slow_iteration=0.05), threading.Event()
-    service.part.before = blocking(released)
+    clock, released = mock.Mock(return_value=1000.0), threading.Event()
+    service = Service(tmp_path, w.portless(), clock=clock, hang=0.09)
+    service.part.before = step = mock.Mock(side_effect=blocking(released))
     try:
         async with service.running():
-            await until(lambda: [one for one in service.operator.reports if one.state is State.PROGRESSING])
-            await until(lambda: [one for one in service.operator.reports if one.state is State.DEGRADED])
+            await waiting.until(lambda: step.called)
+            assert service.daemon.verdict().state is State.PROGRESSING
+            clock.return_value += 1
+            await waiting.until(lambda: [one for one in service.operator.reports if one.state is State.DEGRADED])
             verdict = service.daemon.verdict()
             assert (verdict.state, verdict.reason) == (State.DEGRADED, "LoopHangs")
-            await asyncio.sleep(0.3)  # long enough for a duplicate report to appear
+            with mock.patch.object(service.daemon, "age", wraps=service.daemon.age) as age:
+                await waiting.until(lambda: age.call_count >= 3, "further checks of the watchdog")
             released.set()
-            await until(lambda: service.ready)
-            await until(lambda: service.operator.reports[-1].state is State.READY)
+            await waiting.until(lambda: service.operator.reports[-1].state is State.READY)
     finally:
         released.set()
     stuck_reports = [report for report in service.operator.reports if "no progress" in report.message]

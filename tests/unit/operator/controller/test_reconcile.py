@@ -16,6 +16,7 @@ from dpu_operator.controller import reconcile, wakeups
 from dpu_operator.controller.planner import Planner
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.link import LinkGate
+from dpu_operator.kube.listwatch import ListWatch
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility, own_conditions
 from dpu_operator.model.fields import map_at
 from dpu_operator.model.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE
@@ -1237,15 +1238,33 @@ async def test_spec_change_wakes_but_status_change_does_not(monkeypatch):
 
 
 async def test_node_deletion_wakes_but_heartbeat_does_not(monkeypatch):
+    """Each wake-up is attributed to the event that its watch is handling, so those of the start-up do not count."""
+    events, causes, advance = {}, [], ListWatch._advance
+    images = [{"names": ["reported-with-a-heartbeat"]}]
+
+    def record_event(watch, obj):
+        events.setdefault(asyncio.current_task(), []).append(copy.deepcopy(obj))
+        advance(watch, obj)
+
+    def heartbeats(objects):
+        return [obj["metadata"]["name"] for obj in objects if map_at(obj, "status").get("images") == images]
+
+    monkeypatch.setattr(ListWatch, "_advance", record_event)
     async with opened(monkeypatch) as stage:
         await stage.start()
-        await stage.settled()
-        before = stage.session._wakeups._ended
-        for server in (stage.infra, stage.tenant):
-            for ref in [ref for ref in server.objects if ref.kind == NODE]:
-                beat = {"type": "Ready", "status": "True", "lastHeartbeatTime": "2026-05-20T13:00:00Z"}
-                stage.edit(server, ref, lambda obj, beat=beat: obj["status"].update(images=[{"names": [str(beat)]}]))
-        await stage.quiet(0.05)
-        assert stage.session._wakeups._ended == before
+        await stage.until(lambda: stage.condition("NodesMapped") == ("True", "Mapped"))
+        wake = stage.session._wakeups._any.set
+
+        def record_cause():
+            causes.extend(events.get(asyncio.current_task(), [])[-1:])
+            wake()
+
+        monkeypatch.setattr(stage.session._wakeups._any, "set", record_cause)
+        nodes = [(server, ref) for server in (stage.infra, stage.tenant) for ref in server.objects if ref.kind == NODE]
+        for server, ref in nodes:
+            stage.edit(server, ref, lambda obj: obj["status"].update(images=images))
+        await stage.until(lambda: sum(len(heartbeats(seen)) for seen in events.values()) >= len(nodes))
+        assert heartbeats(causes) == []
         stage.infra.remove(Ref(NODE, None, "dpu-2"))
         await stage.until(lambda: stage.status()["dpus"]["total"] == 2)
+        assert set(heartbeats(causes)) == {"dpu-2"}, "the deleted Node still has its last status"
