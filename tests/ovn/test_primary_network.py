@@ -48,9 +48,9 @@ def has_vrfs():
 
 
 def create_network(site):
-    """Create the objects of docs/features.md, and extend the network to a namespace for ordinary workers."""
+    """Create the objects of docs/primary-networks.md, and extend the network to a namespace for ordinary workers."""
     tenant = site.cluster.tenant
-    ((_, text),) = (each for each in blocks(page("features.md")) if "kind: UserDefinedNetwork" in each[1])
+    ((_, text),) = (each for each in blocks(page("primary-networks.md")) if "kind: UserDefinedNetwork" in each[1])
     for item in yaml.safe_load_all(text.replace(": shop", f": {FOR_HOSTS}")):
         tenant.create(item)
     metadata = {"name": FOR_WORKERS, "labels": {PRIMARY_LABEL: ""}}
