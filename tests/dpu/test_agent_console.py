@@ -8,7 +8,7 @@ import pytest
 from dpu_agent.config import LAST_GOOD
 from dpu_shared.host_config import PATH
 from dpu_shared.steps import Disruption
-from tests.unit.docpages import blocks, page, section
+from tests.unit.docpages import blocks, page, without
 from tests.unit.typed_commands import ON_A_DPU, commands, filled
 from tools.virtual_dpu.dpu import (
     CommandResult,
@@ -89,7 +89,8 @@ def test_observation_gives_same_plan_offline(done, tmp_path):
 
 @pytest.mark.long
 def test_commands_of_the_manual_work(done):
-    _, text = next(blocks(section(page("agent.md"), "## On the console")))
+    on_the_dpu = without(page("agent-console.md"), "## Without hardware")
+    text = "".join(commands for language, commands in blocks(on_the_dpu) if language == "sh")
     assert "Ready (AsConfigured)" in done.sh(f"set -e; cd /run\n{text}", timeout=300)
 
 

@@ -1,13 +1,12 @@
 """br-ex on bonds, VLANs and other uplinks: what the agent configures and what it leaves alone."""
 
 import json
-import re
 
 import pytest
 
 from dpu_shared.host_config import Offload
 from dpu_shared.steps import Disruption
-from tests.unit.docpages import page, section
+from tests.unit.docpages import blocks, page
 from tools.programs.waiting import eventually
 from tools.virtual_dpu import dpu
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, FUNCTIONS, HOST_ADDRESS, WIRE_ADDRESS
@@ -208,7 +207,7 @@ def test_late_driver_is_reported_not_rebooted(vm):
 
 def test_documented_bond_profiles_work(vm):
     vm.insert_card()
-    bond, port = re.findall(r"```ini\n(.*?)```", section(page("agent.md"), "## Two ports, and VLANs"), flags=re.DOTALL)
+    bond, port = (text for language, text in blocks(page("bond-ports.md")) if language == "ini")
     for name, text in (("bond0", bond), ("bond0-p0", port), ("bond0-p1", port.replace("p0", "p1"))):
         vm.write(f"/etc/NetworkManager/system-connections/{name}.nmconnection", text, mode=0o600)
     vm.sh("systemctl start NetworkManager")
