@@ -1,4 +1,4 @@
-"""The tables in docs/ovnkube.md match the manifests and the code."""
+"""The tables in docs/ovnkube-reference.md match the manifests and the code."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from dpu_operator.plan.ovnkube import settings
 from dpu_operator.plan.ovnkube.flags import FLAG_RULES
 from tests.unit.docpages import code_spans, page, rows, section
 
-TEXT = page("ovnkube.md")
+TEXT = page("ovnkube-reference.md")
 CENTRAL, INTERCONNECT = (
     manifest(f"ovnkube-node-{name}")["spec"]["template"]["spec"] for name in ("central", "interconnect")
 )
