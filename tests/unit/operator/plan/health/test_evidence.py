@@ -128,7 +128,7 @@ def test_no_combination_of_lost_or_aged_evidence_is_good(state, data):
 
 def test_documented_evidence_is_the_required_one():
     lines = [f"{number}. {each.what}" for number, each in enumerate(evidence.SERVING, 1)]
-    assert "\n".join(lines) in page("api.md")
+    assert "\n".join(lines) in page("health.md")
     assert evidence.SERVING[:5] == evidence.OWN_NETWORK
 
 

@@ -1,6 +1,6 @@
 """One test for each variable of a DPU: where it comes from, and which of its sources wins.
 
-The variables are those of the table "Variables of a DPU" in docs/api.md.
+The variables are those of the table "Variables of a DPU" in docs/mapping.md.
 """
 
 import pytest
