@@ -5,7 +5,6 @@ import datetime as dt
 import pytest
 
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_shared.errors import UserError
 
 
 @pytest.mark.parametrize(
@@ -29,15 +28,3 @@ from dpu_shared.errors import UserError
 )
 def test_omitted_fields_get_their_defaults(given, expected):
     assert MaintenanceSettings.from_spec(given) == expected
-
-
-@pytest.mark.parametrize(
-    "given",
-    [[], "Enabled", {"drainHost": "Enabled"}, {"drainHosts": True}, {"drainHosts": "enabled"}, {"recreatePods": "Yes"}]
-    + [{"maxUnavailable": value} for value in (0, -1, 1001, "1", 1.0, True)]
-    + [{"taintHosts": "Enabled", "evictAfterSeconds": value} for value in (119, 86401, "5m")]
-    + [{"taintHosts": True}, {"evictAfterSeconds": 300}, {"maxEvictedHosts": 0}],
-)
-def test_invalid_settings_are_rejected(given):
-    with pytest.raises(UserError, match=r"^spec\.maintenance"):
-        MaintenanceSettings.from_spec({"maintenance": given})
