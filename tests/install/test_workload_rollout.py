@@ -1,8 +1,9 @@
-"""Follow docs/ten-commands.md from two empty clusters to a pod on every host, in the lab of `test_docs.py`."""
+"""A workload that can run only on hosts stays available while they are found by MAC address and handed over."""
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
+import pytest
 import yaml
 
 from dpu_shared.node_report import State
@@ -10,8 +11,8 @@ from dpu_shared.steps import Disruption
 from tests.cluster.test_conditions import report
 from tests.cluster.test_hosts import apply_change_when_permitted
 from tests.cluster.test_maintenance import SHOP
-from tests.install.test_docs import pods_on, reader, stage
-from tests.unit.docpages import blocks, page
+from tests.install.reader import Reader
+from tests.install.test_docs import ADD_TENANT, pods_on, reader, stage
 from tools.lab.cluster.client import Client
 from tools.lab.cluster.informer import Informer
 from tools.lab.hosts import sriov_operator
@@ -42,12 +43,8 @@ def available_replicas(stage):
         informer.join()
 
 
-def test_ten_commands_put_a_pod_on_every_host(stage, reader):
-    texts = install, hand_over = [text for _, text in blocks(page("ten-commands.md"))]
-    commands = "".join(texts).replace("\\\n", "").splitlines()
-    assert len(commands) == 10
-    assert not any(host in command for host in HOSTS for command in commands)
-
+@pytest.mark.long
+def test_workload_keeps_its_budget_and_reaches_every_host(stage, reader):
     shell, tenant = reader.shell, stage.lab.tenant.admin
     reader.run_block("cat > tenant-1.yaml")
     resource = yaml.safe_load((shell.folder / "tenant-1.yaml").read_text())
@@ -58,7 +55,6 @@ def test_ten_commands_put_a_pod_on_every_host(stage, reader):
         "verification": "Disabled",
     }
     (shell.folder / "tenant-1.yaml").write_text(yaml.safe_dump(resource))
-    (shell.folder / "pool.yaml").write_text(reader.skip_block("kind: MachineConfigPool", "the page applies the file"))
     create = f"create deployment web -n {SHOP} --replicas=21 --image=registry.example.com/web"  # 7 functions per host
     shell.run(f"kubectl --kubeconfig tenant-admin.kubeconfig {create}")
     in_shop = f"kubectl --kubeconfig tenant-admin.kubeconfig -n {SHOP}"
@@ -70,7 +66,13 @@ def test_ten_commands_put_a_pod_on_every_host(stage, reader):
 
     tenant.delete("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")  # the lab's has its own name
     tenant.apply(sriov_operator.settings())
-    shell.run(install)
+    for step in (
+        "kind: MachineConfigPool",
+        "kubectl label node dpu-0",
+        "helm install dpu-network-operator",
+        ADD_TENANT,
+    ):
+        reader.run_block(step)
     stage.wait_condition("MachineConfigApplied", "True")
     macs = {dpu: (mac_of(tenant.get("v1/Node", host)),) for dpu, host in zip(DPUS, HOSTS, strict=True)}
     for dpu in DPUS:
@@ -81,7 +83,11 @@ def test_ten_commands_put_a_pod_on_every_host(stage, reader):
             agents.submit(apply_change_when_permitted, stage, dpu, host, host_pf_macs=macs[dpu])
             for dpu, host in zip(DPUS, HOSTS, strict=True)
         ]
-        shell.run(hand_over.replace("24h", "8m"))
+        shell.run(f"dpu-operator hosts workload {SHOP}/deployment/web --tenant-kubeconfig tenant-admin.kubeconfig")
+        page = Reader(shell, pages=("serve-hosts.md",))
+        for step in ("patch sriovoperatorconfig", "hosts manifests", "apply --server-side"):
+            page.run_block(step)
+        page.run_block("kubectl wait", **{"12h": "8m"})
     for each in changes:
         each.result()
     stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready")

@@ -6,7 +6,7 @@ import io
 import json
 import re
 import shlex
-from typing import Any, NamedTuple, cast
+from typing import Any, cast
 
 import pytest
 
@@ -29,16 +29,16 @@ from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.node_report import NodeReport, State
 from tests import libyaml as yaml
 from tests.install import reader
-from tests.unit.docpages import ROOT, blocks, code_spans, page, prose, rows, section
+from tests.unit.docpages import ROOT, blocks, code_spans, page, prose, rows, section, without
 from tests.unit.operator.plan.worlds import infra_with
 from tools.lab import cli as lab_cli
 
 DOCS = sorted((ROOT / "docs").glob("*.md"))
-PAGES = [ROOT / "README.md", ROOT / "SECURITY.md", ROOT / "CHANGELOG.md", *DOCS]
+PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "examples/README.md", *DOCS]
 TEXTS = [*PAGES, *sorted((ROOT / "docs/images").glob("*.svg"))]
 EXAMPLES = ROOT / "operator/dpu_operator/examples"
 CRD = ROOT / "charts/dpu-network-operator/crd/ovnkubeconfigs.dpu.openshift.io.yaml"
-PUBLIC_HOSTS = {"keepachangelog.com", "semver.org", "www.w3.org", "0.0.0.0:8080", "127.0.0.1:9917"}
+PUBLIC_HOSTS = {"keepachangelog.com", "semver.org", "www.w3.org", "0.0.0.0:8080", "127.0.0.1:9917", "HOST:PORT"}
 """Hosts that docs may use in a URL: two conventional ones, a file format's identifier, and listening addresses."""
 
 
@@ -48,7 +48,10 @@ PUBLIC_HOSTS = {"keepachangelog.com", "semver.org", "www.w3.org", "0.0.0.0:8080"
 def test_prerequisites_match_check():
     infra = infra_with(yaml.safe_load((ROOT / "operator/dpu_operator/examples/ovnkubeconfig.yaml").read_text()))
     lines = [*prerequisites.infra_lines(infra, prerequisites.Installed()), *unchecked_lines(infra)]
-    documented = [[cluster, code_spans(name)[0]] for cluster, name, _ in rows(section(page("install.md"), "## Before"))]
+    documented = [
+        [cluster, code_spans(name)[0]]
+        for cluster, name, _ in rows(section(page("add-tenant.md"), "## Check the prerequisites"))
+    ]
     assert documented == [[line.cluster, line.name] for line in lines]
 
 
@@ -73,9 +76,23 @@ def test_relative_links_and_images_resolve(path):
         assert not anchor or anchor in anchors(there), target
 
 
-def test_readme_links_to_every_page():
-    index = section((ROOT / "README.md").read_text(), "## Read on")
-    assert [path.name for path in DOCS if f"(docs/{path.name})" not in index] == []
+def test_index_links_to_every_page():
+    assert [path.name for path in DOCS if f"({path.name})" not in page("index.md")] == ["index.md", "ten-commands.md"]
+
+
+RELEASED_ADDRESSES = (
+    *("add-tenant.md", "agent.md", "api.md", "install.md", "features.md#while-a-feature-breaks-hosts"),
+    *("hosts.md#the-pods", "metrics.md#the-card", "troubleshooting.md#by-symptom"),
+)
+"""Messages and alerts of released versions name these, and the conditions' sections in troubleshooting.md."""
+
+
+def test_pages_that_messages_name_exist():
+    sources = [path for folder in ("operator", "agent", "shared") for path in (ROOT / folder).rglob("*.py")]
+    current = {name for path in sources for name in re.findall(r"docs/([\w-]+\.md[\w#-]*)", path.read_text())}
+    for address in {*RELEASED_ADDRESSES, *current}:
+        name, _, anchor = address.partition("#")
+        assert anchor in {"", *anchors(ROOT / "docs" / name)}, address
 
 
 def test_sizing_table_repeats_the_measured_figures():
@@ -88,7 +105,7 @@ def test_sizing_table_repeats_the_measured_figures():
 @pytest.mark.parametrize("path", TEXTS, ids=lambda path: path.name)
 def test_no_document_names_a_machine_or_a_registry(path):
     text = path.read_text()
-    hosts = set(re.findall(r"\bhttps?://([^/\s)\"'`]+)", text))
+    hosts = set(re.findall(r"\bhttps?://([^/\s,)\"'`]+)", text))
     assert hosts <= PUBLIC_HOSTS
     paths = re.findall(r"(?<![\w~./-])/(?:work|home|root|tmp|Users|mnt|srv|private|var/tmp)\b\S*", text)
     assert paths == []
@@ -121,7 +138,7 @@ def test_documented_make_targets_exist():
 
 def command_lines(text, program):
     """Return the arguments of each call of a program in shell text, up to a pipe, a redirection or a description."""
-    joined = re.sub(r"\s*\\\n\s*", " ", text)
+    joined = re.sub(r"\s*\\\n\s*", " ", text).replace("$release", "4.20.3")
     found = re.findall(rf"(?:^|\| |/){program} (.*?)(?:  |$| [|>])", joined, re.MULTILINE)
     return [shlex.split(arguments, comments=True) for arguments in found]
 
@@ -144,7 +161,8 @@ def inline(program):
 
 
 def in_code_blocks(program):
-    return [line for path in PAGES for _, code in blocks(path.read_text()) for line in command_lines(code, program)]
+    commands = (code for path in PAGES for language, code in blocks(path.read_text()) if language != "text")
+    return [line for code in commands for line in command_lines(code, program)]
 
 
 def test_every_dpu_operator_command_that_is_shown_parses():
@@ -199,71 +217,18 @@ def test_every_dpu_agent_command_that_is_shown_parses():
         parser.parse_args(arguments)
 
 
-def test_the_readme_renders_the_example(monkeypatch, capsys):
-    monkeypatch.chdir(ROOT)
-    (arguments,) = [line for line in in_code_blocks("dpu-operator") if line[0] == "render" and "-f" in line]
-    assert cli.main(arguments) == 0
-    kinds = [obj["kind"] for obj in yaml.safe_load_all(capsys.readouterr().out)]
-    assert kinds[-2:] == ["DaemonSet", "MachineConfig"]
-
-
-def test_readme_installation_matches_install_page():
-    install = page("install.md")
-    steps = "".join(next(blocks(section(install, heading)))[1] for heading in ("## The images", "### By Helm"))
-    assert steps in {content for _, content in blocks((ROOT / "README.md").read_text())}
-
-
-def test_the_readme_shows_the_example_resource():
-    (shown,) = [content for language, content in blocks((ROOT / "README.md").read_text()) if language == "yaml"]
-    example = ROOT / "operator/dpu_operator/examples/ovnkubeconfig.yaml"
-    assert yaml.safe_load(shown) == yaml.safe_load(example.read_text())
+def test_tutorial_builds_the_images_as_the_tested_page_does():
+    (build,) = blocks(section(page("tutorial.md"), "### Build the images"))
+    assert build in blocks(page("install.md"))
 
 
 # -- the API --------------------------------------------------------------------------------------------------------
 
 
-class Field(NamedTuple):
-    required: bool
-    default: str | None
-    enum: tuple[str, ...]
-
-
-def fields():
-    """Return the leaf fields of the CRD's spec, by dotted name."""
-    schema = yaml.safe_load(CRD.read_text())["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
-    found = {}
-
-    def walk(node, prefix):
-        for name, child in node["properties"].items():
-            if "properties" in child:
-                walk(child, f"{prefix}{name}.")
-            else:
-                enum = tuple(child.get("enum", ()))
-                found[prefix + name] = Field(name in node.get("required", ()), child.get("default"), enum)
-
-    walk(schema["properties"]["spec"], "")
-    return found
-
-
-def test_field_table_matches_the_crd():
-    table = {
-        code_spans(name)[0]: (default, meaning) for name, default, meaning in rows(section(page("api.md"), "## spec"))
-    }
-    assert set(table) == set(fields())
-    for name, field in fields().items():
-        default, meaning = table[name]
-        assert (default == "required") == field.required, name
-        if field.default is not None:
-            assert default == "`" + json.dumps(field.default).strip('"') + "`", name
-        elif default.startswith("`"):
-            assert code_spans(default)[0] in fields(), name  # it falls back to another field
-        assert set(field.enum) <= set(code_spans(f"{default} {meaning}")), name
-
-
 def test_resource_names_match_the_crd():
     names = yaml.safe_load(CRD.read_text())["spec"]["names"]
     first = page("api.md").split("\n## ")[0]
-    assert f"short name `{names['shortNames'][0]}`, category `{names['categories'][0]}`" in first
+    assert f"short name `{names['shortNames'][0]}` and the category `{names['categories'][0]}`" in first
 
 
 @pytest.fixture(scope="module")
@@ -292,11 +257,10 @@ def rendered(tmp_path_factory):
     return json.loads(out.getvalue())
 
 
-def test_condition_table_is_complete(rendered):
-    table = [code_spans(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
+def test_every_condition_is_described(rendered):
+    table = re.findall(r"^(?:### |- `)(\w+)", without(page("conditions.md"), "## For Git tools"), re.MULTILINE)
     optional = (status_report.TYPE, host_taints_applied.TYPE)
     assert sorted(table) == sorted([*optional, *(condition["type"] for condition in rendered["conditions"])])
-    assert {16: "Sixteen"}[len(table)] in (ROOT / "README.md").read_text()
 
 
 def test_each_condition_has_a_file_of_its_name(rendered):
@@ -307,13 +271,13 @@ def test_each_condition_has_a_file_of_its_name(rendered):
 
 def test_object_table_matches_rendered_objects(rendered):
     documented = set()
-    for _, names, _ in rows(section(page("api.md"), "## What the operator makes")):
+    for _, names, _ in rows(page("objects.md")):
         documented |= set(re.findall(r"(\w+) `([^`]+)`", names))
     made = {(obj["kind"], obj["metadata"]["name"].replace("-dpu-dpu-", "-<pool>-dpu-")) for obj in rendered["objects"]}
     copies = {tenant_copies.copy_ref(key, "x") for kind in Topology for key in tenant_copies.required(kind)}
     elsewhere = {("DaemonSet", agent_daemonset.NAME)}  # in place of the MachineConfig
     assert documented == made | elsewhere | {(ref.kind.kind, ref.name) for ref in copies}
-    marks = section(page("api.md"), "## What the operator makes")
+    marks = page("objects.md")
     assert objects.FIELD_MANAGER in marks
     assert {f"{objects.MANAGED_BY_LABEL}: {objects.FIELD_MANAGER}", objects.FINALIZER} <= set(code_spans(marks))
     assert objects.OWNER_ANNOTATION in marks
@@ -325,14 +289,14 @@ def test_support_matrix_matches_the_code():
         "interconnect with a single zone": Topology.SINGLE_ZONE,
         "interconnect": Topology.INTERCONNECT,
     }
-    text = section(page("api.md"), "## Which tenants can work")
+    text = section(page("limits.md"), "## Which tenants can work")
     table = [(names[kind], releases) for kind, releases in rows(text)]
     assert table == [(row.topology, topology._range(row)) for row in topology.SUPPORT]
-    assert set(code_spans(section(page("api.md"), "## status"))) >= {kind.value for kind in Topology}
+    assert set(re.findall(r"[\w-]+", section(page("api.md"), "## status"))) >= {kind.value for kind in Topology}
 
 
 def test_documented_env_overrides_match_the_code():
-    text = section(page("api.md"), "## Which DPU belongs to which tenant node")
+    text = page("mapping.md")
     listed = [name for names, _, source in rows(text) if "`env-overrides`" in source for name in code_spans(names)]
     assert sorted(listed) == sorted(variables.PERMITTED)
     assert f"`{overrides.TENANT_NODE_VARIABLE}=<tenant node>`" in text
@@ -340,12 +304,12 @@ def test_documented_env_overrides_match_the_code():
 
 
 def test_agent_reason_table_matches_the_code():
-    shown = rows(section(page("agent.md"), "## Reasons"))
+    shown = rows(section(page("agent-reference.md"), "## Reasons"))
     assert [tuple(row) for row in shown] == [(f"`{reason}`", reason.meaning, reason.remedy) for reason in Reason]
 
 
 def test_agent_annotations_match_the_code():
-    shown = " ".join(row[0] for row in rows(section(page("agent.md"), "## On the Node")))
+    shown = " ".join(row[0] for row in rows(section(page("agent-reference.md"), "## On the Node")))
     assert set(re.findall(r"`([^`]+)`", shown)) == set(NodeReport(State.READY).to_annotations())
     (forget,) = [text for _, text in blocks(page("remove.md")) if "kubectl annotate node" in text and "agent-" in text]
     tokens = set(re.findall(r"[\w-]+", forget))
@@ -353,33 +317,40 @@ def test_agent_annotations_match_the_code():
 
 
 def test_agent_serves_every_documented_path():
-    shown = " ".join(row[0] for row in rows(section(page("agent.md"), "## Over HTTP, on the DPU only")))
+    shown = " ".join(row[0] for row in rows(section(page("agent-reference.md"), "## Over HTTP, on the DPU only")))
     paths = {getattr(route, "path", "") for route in endpoints.application(cast("Any", None)).routes}
     assert set(re.findall(r"`([^`]+)`", shown)) <= paths
 
 
 def test_documented_numbers_match_the_code():
     assert (credentials.WARN.days, credentials.SHORT_LIVED_SHARE) == (30, 10)
-    assert "within 30 days, or within the last tenth of its life for one that lives less than 300 days" in page(
-        "conditions.md"
-    )
+    text = " ".join(page("conditions.md").split())
+    assert "within 30 days. For a credential that lasts less than 300 days, it means within the last tenth" in text
     assert waiting.GRACE_PERIOD.total_seconds() == 10 * 60
     assert "is given ten minutes" in page("troubleshooting.md")
 
 
 FOLLOWED_BY = {
     **dict.fromkeys(reader.PAGES, "install/test_docs.py"),
-    **dict.fromkeys(("gitops.md", "verify.md", "features.md", "failed-dpus.md"), "install/test_topic_pages.py"),
-    "dpu-credentials.md": "install/test_topic_pages.py",
+    **dict.fromkeys(
+        (
+            *("serve-hosts.md", "gitops.md", "add-host.md", "verify.md", "failed-dpus.md", "dpu-credentials.md"),
+            *("features.md", "change-mtu.md", "primary-networks.md"),
+        ),
+        "install/test_topic_pages.py",
+    ),
+    "replace-card.md": "install/test_releases.py",
     "olm-v1.md": "install/test_olm_v1.py",
-    "ten-commands.md": "install/test_ten_commands.py",
-    "troubleshooting.md": "install/test_docs.py",
-    "quickstart.md": "lab/test_demo.py",
-    "agent.md": "dpu/test_agent_console.py",
+    "without-openshift.md": "install/test_plain.py",
+    "tutorial.md": "install/test_tutorial.py",
+    "quickstart.md": "lab/test_quickstart.py",
+    "agent-console.md": "dpu/test_agent_console.py",
+    "bond-ports.md": "dpu/test_uplinks.py",
 }
-NOT_FOLLOWED = {"development.md": "it runs the tests", "architecture.md": "diagrams", "firmware.md": "it needs a card"}
+NOT_FOLLOWED = {"testing.md": "it runs the tests", "firmware.md": "it needs a card"}
 
 
 def test_every_page_with_commands_has_a_test_that_follows_it():
-    assert {path.name for path in DOCS if list(blocks(path.read_text()))} <= {*FOLLOWED_BY, *NOT_FOLLOWED}
+    with_commands = {path.name for path in DOCS if dict(blocks(path.read_text())).keys() - {"text"}}
+    assert with_commands == {*FOLLOWED_BY, *NOT_FOLLOWED}
     assert all((ROOT / "tests" / test).exists() for test in FOLLOWED_BY.values())

@@ -19,7 +19,8 @@ def test_every_example_is_listed():
 
 @pytest.mark.parametrize("path", sorted(EXAMPLES.glob("tenant*.yaml")), ids=lambda path: path.name)
 def test_resource_renders(path, capsys):
-    assert cli.main(["render", "-f", str(path)]) == 0
+    dumps = ROOT / "operator/dpu_operator/examples"
+    assert cli.main(["render", f"-f{path}", f"--tenant-dir={dumps}/tenant-4.20", f"--infra-dir={dumps}/infra"]) == 0
     assert "kind: DaemonSet" in capsys.readouterr().out
 
 

@@ -44,16 +44,11 @@ def families():
 
 def test_metric_table_matches_served_metrics():
     table = {
-        code_spans(row[0])[0]: set(code_spans(row[1])) for row in rows(TABLES) if row[0].startswith("`dpu_operator_")
+        code_spans(row[0])[0]: set(code_spans(row[2])) for row in rows(TABLES) if row[0].startswith("`dpu_operator_")
     }
     summary = "dpu_operator_reconcile_seconds"
     served = {re.sub(f"{summary}_(sum|count)", summary, name): labels for name, labels in families().items()}
     assert table == served
-
-
-def test_alert_table_matches_the_rules():
-    table = {code_spans(row[0])[0]: row[2] for row in rows(TABLES) if row[0].startswith("`DPU")}
-    assert table == {name: rule["for"] for name, rule in ALERTS.items()}
 
 
 @pytest.mark.parametrize("alert", ALERTS)

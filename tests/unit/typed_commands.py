@@ -21,7 +21,11 @@ from tests.unit.docpages import ROOT, code_spans
 
 PRODUCTS = ("operator/dpu_operator", "agent/dpu_agent", "shared/dpu_shared")
 PAGES = (
-    *(path for path in sorted((ROOT / "docs").glob("*.md")) if path.name not in ("catalogues.md", "development.md")),
+    *(
+        path
+        for path in sorted((ROOT / "docs").glob("*.md"))
+        if path.name not in ("catalogues.md", "development.md", "testing.md", "releasing.md")
+    ),
     ROOT / "systemd/README.md",
 )
 ALERTS = ROOT / "charts/dpu-network-operator/monitoring/prometheusrule.yaml"

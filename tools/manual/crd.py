@@ -1,6 +1,5 @@
 """The fields of OVNKubeConfig, from the CRD."""
 
-import json
 import re
 from collections.abc import Iterator
 from typing import Any
@@ -41,12 +40,8 @@ def _element(schema: Schema) -> Schema:
 
 def _facts(schema: Schema, *, required: bool) -> str:
     kind = _element(schema)["type"]
-    facts = [f"list of {kind}s" if "items" in schema else "map" if "additionalProperties" in schema else kind]
-    if required:
-        facts.append("required")
-    if schema.get("default", {}) != {}:
-        facts.append("default `" + json.dumps(schema["default"]).strip('"') + "`")
-    return ", ".join(facts)
+    kind = f"list of {kind}s" if "items" in schema else "map" if "additionalProperties" in schema else kind
+    return f"{kind}, required" if required else str(kind)
 
 
 def _summary(path: str, schema: Schema) -> str:

@@ -33,7 +33,7 @@ class DpuProblem:
     """A problem that the agent cannot fix by itself, such as a missing driver."""
 
     reason: Reason
-    """A stable CamelCase code, listed in docs/agent.md."""
+    """A stable CamelCase code, listed in docs/agent-reference.md."""
     message: str
     hint: str
     state: State

@@ -1,6 +1,6 @@
 """All reasons that a verdict can have.
 
-`docs/agent.md` shows this table. The codes are stable, because scripts and alerts match on them.
+`make reference` writes them into the manual. The codes are stable, because scripts and alerts match on them.
 """
 
 import enum

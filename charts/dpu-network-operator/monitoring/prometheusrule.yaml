@@ -176,7 +176,7 @@ spec:
         description: |
           If a host of {{ $labels.resource }} is drained or loses its DPU, some of its pods stay Pending, and an upgrade
           of the tenant can stall. `dpu-operator status` shows the functions of each host. Add functions or hosts.
-        runbook: docs/hosts.md#how-many-functions
+        runbook: docs/workloads.md#how-many-functions
     # The second part is for agents that have never reported. New DPUs have none until the MachineConfig is applied.
     - alert: DPUAgentSilent
       expr: |

@@ -75,11 +75,11 @@ class Reason(enum.StrEnum):
     # MachineConfigApplied
     APPLIED = ("Applied", Course.HEALTHY, "every machine of the pool runs our MachineConfig")
     APPLIED_BY_DAEMON_SET = ("AppliedByDaemonSet", Course.HEALTHY,
-        "[without OpenShift](install.md#without-openshift): every DPU's `dpu-agent` pod has the current agent and "
+        "[without OpenShift](without-openshift.md): every DPU's `dpu-agent` pod has the current agent and "
         "configuration")
     POOL_NOT_FOUND = ("PoolNotFound", Course.PERSISTENT,
         "MachineConfigPool `spec.poolName` does not exist, or the cluster is not OpenShift",
-        "[create it](install.md#before)")
+        "[create it](install.md#the-pool)")
     POOL_INVALID = ("PoolInvalid", Course.PERSISTENT,
         "the pool is built-in, has no `nodeSelector`, or does not take the worker's MachineConfigs; without "
         "OpenShift: this role's nodes are not DPUs",
@@ -161,9 +161,9 @@ class Reason(enum.StrEnum):
         "the DPU has no tenant node", "see [NodesMapped](#nodesmapped)")
     WAITING_FOR_HAND_OVER = ("WaitingForHandOver", Course.PLANNED,
         "the DPU's host has not been handed over, or was taken back, so the DPU has nothing to serve",
-        "[hand the host over](hosts.md#the-hand-over) when you want it to use its DPU")
+        "[hand the host over](serve-hosts.md) when you want it to use its DPU")
     PODS_REFUSED = ("PodsRefused", Course.SLOW,
-        "the namespace lacks [the labels](add-tenant.md#steps) that admit privileged pods",
+        "the namespace lacks [the labels](tenant-accounts.md#steps-in-the-infra-cluster) that admit privileged pods",
         "run the command in the message; OpenShift may do this itself within seconds")
     NO_POD_READY = ("NoPodReady", Course.SLOW,
         "no pod is ready, for no known reason",
@@ -178,7 +178,7 @@ class Reason(enum.StrEnum):
         "correct that setting, or let the tenant's network operator rewrite the file")
     MTU_TOO_SMALL = ("MtuTooSmall", Course.PERSISTENT,
         "the tenant has raised its MTU above what some DPUs can carry, so all pods keep their settings",
-        "[raise the MTU of those DPUs](features.md#change-the-mtu)")
+        "[raise the MTU of those DPUs](change-mtu.md)")
     NODE_KUBECONFIG_UNUSABLE = ("NodeKubeconfigUnusable", Course.PERSISTENT,
         "the pods' kubeconfig (`nodeKubeConfigFile`, otherwise `kubeConfigFile`) is missing or rejected",
         "see [TenantCredentialsValid](#tenantcredentialsvalid)")
@@ -217,7 +217,7 @@ class Reason(enum.StrEnum):
         "see [TenantClusterApiServerUnreachable](#tenantclusterapiserverunreachable)")
     NAMESPACE_FORBIDDEN = ("NamespaceForbidden", Course.PERSISTENT,
         "the operator may not read the resource's namespace",
-        "[bind ClusterRole `dpu-network-operator-tenant`](add-tenant.md#steps) there")
+        "[bind ClusterRole `dpu-network-operator-tenant`](tenant-accounts.md#steps-in-the-infra-cluster) there")
     TENANT_ACCESS_DENIED = ("TenantAccessDenied", Course.PERSISTENT,
         "the kubeconfig's account may not read the object in the message",
         "apply the output of `dpu-operator tenant-rbac`, or grant `list` and `watch` on it; `dpu-operator check` "
@@ -239,7 +239,7 @@ class Reason(enum.StrEnum):
         "the tenant's network is not OVN-Kubernetes", "move the tenant to it, or delete this OVNKubeConfig")
     UNSUPPORTED_RELEASE = ("UnsupportedRelease", Course.PERSISTENT,
         "DPUs can't join this topology in this release",
-        "upgrade the tenant to [a supported release](api.md#which-tenants-can-work)")
+        "upgrade the tenant to [a supported release](limits.md#which-tenants-can-work)")
     VERSION_UNREADABLE = ("VersionUnreadable", Course.PERSISTENT,
         "the tenant's DaemonSet `ovnkube-node` names no readable release",
         "check its annotation `release.openshift.io/version`")
@@ -263,36 +263,36 @@ class Reason(enum.StrEnum):
     # TenantCredentialsValid
     VALID = ("Valid", Course.HEALTHY, "the tenant accepts the kubeconfig, which does not expire soon")
     EXPIRES_SOON = ("ExpiresSoon", Course.PERSISTENT,
-        "the kubeconfig expires on the date in the message", "[replace it](operations.md#credentials) before then")
+        "the kubeconfig expires on the date in the message", "[replace it](tokens.md) before then")
     RENEWAL_FAILED = ("RenewalFailed", Course.PERSISTENT,
-        "the operator could not [renew a token](operations.md#credentials), which works until the date in the message",
+        "the operator could not [renew a token](tokens.md), which works until the date in the message",
         "follow the message; the operator keeps trying")
-    EXPIRED = ("Expired", Course.PERSISTENT, "the kubeconfig has expired", "[replace it](operations.md#credentials)")
+    EXPIRED = ("Expired", Course.PERSISTENT, "the kubeconfig has expired", "[replace it](tokens.md)")
     UNAUTHORIZED = ("Unauthorized", Course.PERSISTENT,
         "the tenant rejects the kubeconfig: its account or token is gone",
-        "create a new one, and [replace it](operations.md#credentials)")
+        "create a new one, and [replace it](tokens.md)")
     SERVER_NOT_TRUSTED = ("ServerNotTrusted", Course.PERSISTENT,
         "the DPUs' kubeconfig does not trust the certificate of the tenant's API server, usually after a "
         "reinstallation",
-        "[replace it](operations.md#credentials) with one that has the tenant's current CA")
+        "[replace it](tokens.md) with one that has the tenant's current CA")
     SECRET_NOT_FOUND = ("SecretNotFound", Course.PERSISTENT,
         "the kubeconfig's Secret is not in the namespace", "create it, with the kubeconfig under the key `config`")
     SECRET_FORBIDDEN = ("SecretForbidden", Course.PERSISTENT,
         "the operator may not read the namespace's Secrets",
-        "[bind ClusterRole `dpu-network-operator-tenant`](add-tenant.md#steps) there")
+        "[bind ClusterRole `dpu-network-operator-tenant`](tenant-accounts.md#steps-in-the-infra-cluster) there")
     KUBECONFIG_REFUSED = ("KubeconfigRefused", Course.PERSISTENT,
         "the kubeconfig is broken, is infra's own, or uses a feature that is not allowed for a tenant (`exec`, file "
         "paths, no check of the CA, …)",
         "follow the message; `dpu-operator check` warns you beforehand")
     WRONG_TENANT = ("WrongTenant", Course.PERSISTENT,
         "a kubeconfig is for another cluster than the one in `status.tenantID`; the operator uses nothing of it",
-        "put the tenant's kubeconfig back, or [accept a rebuilt tenant](add-tenant.md#a-rebuilt-tenant)")
+        "put the tenant's kubeconfig back, or [accept a rebuilt tenant](tokens.md#a-rebuilt-tenant)")
     CLUSTER_ADMINISTRATOR = ("ClusterAdministrator", Course.PERSISTENT,
         "the DPUs' kubeconfig works, but is a cluster administrator's: one stolen DPU gives access to the whole tenant",
-        "create [two accounts](install.md#permissions-in-the-tenant), and set `spec.nodeKubeConfigFile`")
+        "create [two accounts](tenant-accounts.md#permissions-in-the-tenant), and set `spec.nodeKubeConfigFile`")
     MAY_NOT_SERVE_NODES = ("MayNotServeNodes", Course.PERSISTENT,
         "the DPUs' kubeconfig may not write to nodes' status, as ovnkube must without node identity",
-        "apply the output of [`dpu-operator tenant-rbac --node-identity off`](install.md#permissions-in-the-tenant)")
+        "apply the output of [`dpu-operator tenant-rbac --node-identity off`](tenant-accounts.md)")
     MAY_NOT_IMPERSONATE = ("MayNotImpersonate", Course.PERSISTENT,
         "the DPUs' kubeconfig may not act as the nodes in the message, as node identity requires; usually a host is "
         "new, or `spec.nodeKubeConfigFile` is missing",
@@ -313,13 +313,13 @@ class Reason(enum.StrEnum):
     NOT_MAPPED = ("NotMapped", Course.PERSISTENT,
         "a DPU has no tenant node",
         "annotate its Node with `dpu.openshift.io/tenant-node`, or use [another "
-        "way](api.md#which-dpu-belongs-to-which-tenant-node)")
+        "way](mapping.md#which-dpu-belongs-to-which-tenant-node)")
     TENANT_NODE_UNKNOWN = ("TenantNodeUnknown", Course.PERSISTENT,
         "a DPU's tenant node does not exist, or its name is not valid",
         "correct the name, or let the host join the tenant")
     TENANT_NODE_NOT_LABELLED = ("TenantNodeNotLabelled", Course.PLANNED,
         "the host lacks its label, so the tenant runs a full `ovnkube-node` there",
-        "hand the host over [when its DPU is configured](hosts.md#the-hand-over)")
+        "hand the host over [when its DPU is configured](serve-hosts.md)")
     TENANT_NODE_NEEDED = ("TenantNodeNeeded", Course.PERSISTENT,
         "the host is the last node where the tenant's own pods can run, and they can't on a host of a DPU",
         "add a worker without a DPU, preferably two")
@@ -349,10 +349,10 @@ class Reason(enum.StrEnum):
         "correct the label, as shown in the message; `false` excludes the node on purpose")
     INFRA_OVNKUBE_ON_DPU = ("InfraOvnKubeOnDpu", Course.PERSISTENT,
         "infra's own `ovnkube-node` runs on a DPU, too, and both would own the same bridge",
-        "exclude the DPUs from it, as shown in the message, or use [another cluster](install.md#without-openshift)")
+        "exclude the DPUs from it, as shown in the message, or use [another cluster](without-openshift.md)")
     NODE_VARIABLE_UNKNOWN = ("NodeVariableUnknown", Course.PERSISTENT,
         "`env-overrides` sets a variable that has no meaning on a DPU",
-        "remove it, or use [a supported one](api.md#variables-of-a-dpu)")
+        "remove it, or use [a supported one](mapping.md#variables-of-a-dpu)")
     NODE_VARIABLE_REFUSED = ("NodeVariableRefused", Course.PERSISTENT,
         "`env-overrides` gives a variable an invalid value", "correct it; until then the DPU runs without it")
 
@@ -361,7 +361,7 @@ class Reason(enum.StrEnum):
     NOT_REPORTED = ("NotReported", Course.IDLE,
         "some or all agents have not reported",
         "see [MachineConfigApplied](#machineconfigapplied), then `systemctl status dpu-agent.service "
-        "dpu-agent-image.service` on the DPU ([without OpenShift](install.md#without-openshift), its pod)")
+        "dpu-agent-image.service` on the DPU ([without OpenShift](without-openshift.md), its pod)")
     STALE_REPORT = ("StaleReport", Course.TRANSIENT,
         "the last report is about another configuration or boot, or the DPU has been down since",
         "wait for the next; if none comes, check that `dpu-agent.service` runs")
@@ -390,7 +390,7 @@ class Reason(enum.StrEnum):
         "the image of the tenant's release is known, but not every DPU runs it yet",
         "wait; `OvnKubeReady` shows the rollout")
     WAITING_FOR_CONTROL_PLANE = ("WaitingForControlPlane", Course.TRANSIENT,
-        "the tenant is being downgraded, and its control plane [goes first](upgrade.md#upgrade-a-tenant)",
+        "the tenant is being downgraded, and its control plane [goes first](upgrade-tenant.md)",
         "wait; if it persists, see the tenant's ClusterOperator `network`")
     ASKING_REGISTRIES = ("AskingRegistries", Course.TRANSIENT,
         "an image of the tenant's release is being looked up", "wait")
@@ -398,8 +398,8 @@ class Reason(enum.StrEnum):
         "the image in `spec.ovnKubeImage` is for another CPU architecture or minor release, so the running one is kept",
         "name another, or none")
     IMAGE_NOT_ALLOWED = ("ImageNotAllowed", Course.PERSISTENT,
-        "the tenant names an image outside of [the allowed repositories](operations.md#allowed-repositories), and no "
-        "other image of its release is known",
+        "the tenant names an image outside of [the allowed repositories](ovnkube-image.md#allowed-repositories), and "
+        "no other image of its release is known",
         "if you trust that repository, add it to `spec.allowedImageRepositories`")
     TENANT_VERSION_UNKNOWN = ("TenantVersionUnknown", Course.PERSISTENT,
         "the tenant's release has not been read yet",
@@ -458,10 +458,10 @@ class Reason(enum.StrEnum):
     CONNECTED = ("Connected", Course.HEALTHY, "no pod has lost its network with a reboot of its host's DPU")
     NETWORK_LOST = ("NetworkLost", Course.PERSISTENT,
         "a DPU has rebooted under its host's pods, which have no network until they are recreated",
-        "run the command in the message, or let the operator [do it](operations.md#after-a-reboot-without-a-drain)")
+        "run the command in the message, or let the operator [do it](reboot-dpus.md#after-a-reboot-without-a-drain)")
     NO_VIRTUAL_FUNCTION = ("NoVirtualFunction", Course.PERSISTENT,
         "pods on a host request no virtual function, without which they get no network there",
-        "taint the host, or [make them request one](hosts.md#the-pods)")
+        "taint the host, or [make them request one](workloads.md)")
     RECREATING_PODS = ("RecreatingPods", Course.TRANSIENT, "the operator evicts these pods, host by host", "wait")
     WAITING_FOR_DPU = ("WaitingForDpu", Course.TRANSIENT,
         "pods have lost their network, and are recreated once the DPU serves its host",
@@ -496,7 +496,7 @@ class Reason(enum.StrEnum):
     HOST_WARNING = ("HostWarning", Course.PERSISTENT,
         "only in Events: a check has a warning, which stops no host", "read it in `status.hosts.checks`")
     HOST_CHECK_FAILED = ("HostCheckFailed", Course.PERSISTENT,
-        "the remaining hosts fail a [check](hosts.md#checks), or a permission is missing",
+        "the remaining hosts fail a [check](host-checks.md#checks), or a permission is missing",
         "fix the cause; the operator checks again within two minutes")
     HOST_MOVE_FAILED = ("HostMoveFailed", Course.PERSISTENT,
         "a host has failed during its hand-over or take-back; after a failed hand-over, no further one starts",
@@ -541,7 +541,7 @@ class Reason(enum.StrEnum):
         "see [OvnKubeReady](#ovnkubeready)")
     NO_POD = ("NoPod", Course.SLOW, "the DPU has no `ovnkube-node` pod", "see [OvnKubeReady](#ovnkubeready)")
     EVIDENCE_MISSING = ("EvidenceMissing", Course.PERSISTENT,
-        "no fault is known, but [a fact that proves health](api.md#health-of-dpus-and-hosts) is missing or could not "
+        "no fault is known, but [a fact that proves health](health.md) is missing or could not "
         "be read",
         "check the object that the message names, and the permissions to read it")
     NO_OPERATOR = ("NoOperator", Course.PERSISTENT,

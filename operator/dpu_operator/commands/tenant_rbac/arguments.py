@@ -26,7 +26,7 @@ The output defines two ServiceAccounts with minimal permissions in namespace dpu
 The tenant nodes come from --node. --infra-kubeconfig adds the hosts that are handed over or in env-overrides, and warns
 about those that only a DPU claims. The release comes from --release or the resource's status; without either, 4.20 or
 later is assumed. The command writes nothing to any cluster. For tokens and kubeconfigs, see "Permissions in the tenant"
-in docs/install.md.
+in docs/tenant-accounts.md.
 
 examples:
   dpu-operator tenant-rbac -f config.yaml --node dpu-host-0 --node dpu-host-1 | kubectl apply -f -

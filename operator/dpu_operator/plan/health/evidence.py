@@ -1,7 +1,7 @@
 """The evidence that each good state of a DPU requires: serving its host, or waiting while that has its own network.
 
 The other modules explain the faults that they know. Finding none proves nothing, so a fact counts as good only if its
-evidence is there. Otherwise it becomes unknown, and says what is missing. `docs/api.md` shows these tables.
+evidence is there. Otherwise it becomes unknown, and says what is missing. `docs/health.md` shows these tables.
 """
 
 import datetime as dt

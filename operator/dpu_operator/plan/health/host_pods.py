@@ -84,7 +84,7 @@ def _without_function(host: str, pods: Sequence[Obj]) -> Fact:
         message = f"{len(pods)} pods on {host}, such as {first}, get no network: they request no virtual function."
     remedy = (
         f"Keep such pods off it, then delete them: run `kubectl taint node {quoted(host)} {HOST_LABEL}:NoSchedule` in "
-        "the tenant. Or let them request one, as docs/hosts.md shows."
+        "the tenant. Or let them request one, as docs/workloads.md shows."
     )
     return Fact(Subject.PODS, State.UNHEALTHY, message, Reason.NO_VIRTUAL_FUNCTION, remedy)
 

@@ -21,7 +21,7 @@ from dpu_operator.model.kinds import NETWORK_CONFIG_POLICY, NETWORK_STATE, SRIOV
 from dpu_operator.plan.nodes.mac_addresses import annotated, normalize
 
 SOURCE_ROUTING = "dpu.openshift.io/source-routing"
-"""On a host's Node, with the value `configured`: the administrator has added the routes of docs/hosts.md."""
+"""On a host's Node, with the value `configured`: the administrator has added the routes of docs/host-checks.md."""
 _BRIDGE = "br-ex"
 _HOST_CIDRS = "k8s.ovn.org/host-cidrs"
 _NMSTATE_FOLDER = "/etc/nmstate/openshift"
@@ -77,7 +77,7 @@ def address(host: HostState, port: Port, readiness: Readiness) -> Iterator[Findi
         elif text_at(host.node, "metadata", "annotations", SOURCE_ROUTING) != "configured":
             yield failed(
                 f"{elsewhere}, so its reverse-path filter would drop packets from the pods of other hosts. Move the "
-                f"address to {port.name}. Or add the routes in docs/hosts.md, and annotate the Node with "
+                f"address to {port.name}. Or add the routes in docs/host-checks.md, and annotate the Node with "
                 f"{SOURCE_ROUTING}=configured."
             )
         elif own is None:

@@ -114,7 +114,7 @@ def _remedy(risk: Risk) -> str:
 def _prepare(risk: Risk) -> str:
     if _kind(risk.workload) in ("deployment", "statefulset", "daemonset", "cronjob"):
         return f"`dpu-operator hosts workload {quoted(risk.workload)}` prepares it for hosts."
-    return "Prepare its pods for hosts, as docs/hosts.md#the-pods describes."
+    return "Prepare its pods for hosts, as docs/workloads.md describes."
 
 
 def _unknown_ties(pods: Sequence[Obj]) -> Iterator[Finding]:

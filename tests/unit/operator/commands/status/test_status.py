@@ -156,7 +156,7 @@ async def test_dpus_are_sorted_by_tenant(clusters, capsys):
 
 
 async def test_tenants_share_one_index_of_nodes(clusters):
-    (first, _), (second, _), _ = await fleet.observe(clusters.infra)
+    (first, _), (second, _), _ = await fleet_reader.observe(clusters.infra)
     assert first.nodes is second.nodes
 
 

@@ -33,7 +33,8 @@ def test_stuck_pods_are_in_the_condition_and_host_record():
     assert message == (
         "False NoVirtualFunction: 2 pods on dpu-host-0, such as openshift-dns/dns-default-x, get no network: they "
         "request no virtual function. Keep such pods off it, then delete them: run `kubectl taint node dpu-host-0 "
-        "dpu.openshift.io/host:NoSchedule` in the tenant. Or let them request one, as docs/hosts.md shows. The same is "
+        "dpu.openshift.io/host:NoSchedule` in the tenant. Or let them request one, as "
+        "docs/workloads.md shows. The same is "
         "true of pods on dpu-host-1."
     )
     assert link.state == "Unhealthy"
