@@ -18,7 +18,7 @@ WEBHOOK = {"metadata": {"name": "network-node-identity.openshift.io"}, "webhooks
 
 @pytest.fixture
 def namespace(lab):
-    """A namespace with the labels that docs/install.md requires."""
+    """A namespace with the labels that docs/tenant-accounts.md requires."""
     labels = {"pod-security.kubernetes.io/enforce": "privileged"}
     lab.infra.admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": labels}})
     return NAMESPACE

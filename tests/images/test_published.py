@@ -167,7 +167,7 @@ def test_sbom_lists_the_installed_packages(publisher, program, lock):
 
 
 def test_only_the_signing_key_verifies_the_images(publisher):
-    sign, verify = (text for _, text in blocks(section(page("install.md"), "### Sign and verify them")))
+    sign, verify = (text for _, text in blocks(page("sign-images.md")))
     # cosign must not reach Sigstore's servers, whatever its defaults are. The registry on loopback needs no proxy.
     offline = "export COSIGN_PASSWORD= HTTPS_PROXY=127.0.0.1:1 HTTP_PROXY=127.0.0.1:1 NO_PROXY= no_proxy= HOME=$PWD"
     prelude = f"{offline} PATH={packages.own_or_packaged('cosign').parent}:$PATH"
@@ -179,7 +179,7 @@ def test_only_the_signing_key_verifies_the_images(publisher):
 
 def test_mirror_has_every_image_in_the_catalog(publisher):
     """Keep this test last, because it stops the first registry. skopeo resolves mirrors as the nodes do."""
-    carry, push, configure = (text for _, text in blocks(section(page("install.md"), "### At a disconnected site")))
+    carry, push, configure = (text for _, text in blocks(section(page("disconnected.md"), "## Mirror the operator")))
     publisher.variables["HOME"] = str(publisher.clone)
     publisher.run(carry)
     publisher.registry.stop()

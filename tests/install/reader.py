@@ -2,12 +2,16 @@
 
 from dataclasses import dataclass, field
 
+import yaml
+
 from tests.install.shell import Shell
 from tests.unit.docpages import blocks, page, without
 
 PAGES = (
-    *("install.md", "add-tenant.md", "hosts.md", "add-host.md", "replace-card.md"),
-    *("operations.md", "upgrade.md", "rollback.md", "remove.md"),
+    *("install.md", "sign-images.md", "disconnected.md", "monitoring.md", "avoid-reboots.md"),
+    *("add-tenant.md", "tenant-accounts.md", "tokens.md", "hosts.md", "workloads.md"),
+    *("operations.md", "reboot-dpus.md", "support.md", "troubleshooting.md"),
+    *("upgrade.md", "upgrade-tenant.md", "upgrade-older.md", "rollback.md", "remove.md"),
 )
 
 
@@ -23,11 +27,11 @@ class Reader:
     """The language and text of each remaining block."""
 
     def __post_init__(self):
-        """Load the code blocks of all pages."""
+        """Load the code blocks of all pages. A repeated block counts once, and `text` blocks are only output."""
         texts = [page(name) for name in self.pages]
         for heading in self.elsewhere:
             texts = [without(text, heading) for text in texts]
-        self._all = [block for text in texts for block in blocks(text)]
+        self._all = list(dict.fromkeys(block for text in texts for block in blocks(text) if block[0] != "text"))
         self.left = list(self._all)
 
     def run_block(self, fragment, *, ends=0, **instead):
@@ -45,6 +49,14 @@ class Reader:
         return (
             self.shell.run("kubectl apply -f -", stdin=text) if language == "yaml" else self.shell.run(text, ends=ends)
         )
+
+    def add_fields(self, fragment):
+        """Add the fields in the block that contains `fragment` to the spec in the resource's file."""
+        file = self.shell.folder / "tenant-1.yaml"
+        resource = yaml.safe_load(file.read_text())
+        for name, fields in yaml.safe_load(self._block(fragment)[1])["spec"].items():
+            resource["spec"].setdefault(name, {}).update(fields)
+        file.write_text(yaml.safe_dump(resource))
 
     def skip_block(self, fragment, why):
         """Skip the block that contains `fragment`, and return its text."""

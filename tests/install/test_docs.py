@@ -34,7 +34,7 @@ from tests.cluster.test_upgrade import images, infra, infra_image
 from tests.install.helm import RELEASE
 from tests.install.reader import Reader
 from tests.install.shell import Shell
-from tests.unit.docpages import blocks, page
+from tests.unit.docpages import page
 from tools.lab.cluster import mco
 from tools.lab.cluster.client import name_of
 from tools.lab.lab import DPUS, POOL
@@ -48,6 +48,9 @@ HOST_LABELS = ("network.operator.openshift.io/dpu-host", "node-role.kubernetes.i
 DPU_LABELS = ("network.operator.openshift.io/dpu", "node-role.kubernetes.io/dpu-worker")
 FUNCTION = {"limits": {"openshift.io/podvf": "1"}}
 ADD_TENANT = "dpu-operator add-tenant -f tenant-1.yaml --tenant-kubeconfig tenant-admin.kubeconfig"
+APPLY_BY_HAND = "dpu-operator check -f tenant-1.yaml\nkubectl apply"
+OF_0_3_0 = ("## Wait for the DPUs", "## From 0.3.0", "## Before you roll back", "## After the rollback")
+"""The sections that `test_last_release.py` follows."""
 NEXT = "4.21.3"
 """The tenant's next release, which the documented upgrade check is run against."""
 
@@ -71,7 +74,7 @@ def reader(site, stage, tmp_path):
     (tmp_path / "tenant-admin.kubeconfig").write_text(stage.lab.tenant.admin_kubeconfig.read_text())
     for program in ("dpu-operator", "dpu-agent"):
         (tmp_path / f"{program}.digest").write_text("sha256:" + "a9" * 32)
-    return Reader(Shell(site.helm, tmp_path), elsewhere=("### By OLM", "## Without OpenShift"))
+    return Reader(Shell(site.helm, tmp_path), elsewhere=("### By OLM", *OF_0_3_0))
 
 
 @pytest.mark.timeout(1800)
@@ -108,6 +111,7 @@ def install_the_operator(stage, reader):
     for fragment in ("cosign sign", "cosign verify "):
         reader.skip_block(fragment, "tests/images signs and verifies them")
     reader.run_block("helm install dpu-network-operator")
+    assert "successfully rolled out" in reader.run_block("kubectl rollout status")
     assert stage.lab.infra.admin.get("apps/v1/Deployment", RELEASE, RELEASE)["status"]["readyReplicas"] == 1
     reader.run_block("openshift.io/cluster-monitoring=true")
     reader.run_block("--set monitoring=true")
@@ -118,9 +122,10 @@ def install_the_operator(stage, reader):
 
 
 def prepare_the_tenant(reader):
+    reader.run_block("> accounts.yaml")
+    reader.run_block("apply -f accounts.yaml")
     # The block's last command verifies the operator's account.
     reader.run_block("kubeconfig dpu-ovnkube tenant-dpus.kubeconfig")
-    reader.skip_block("mstconfig", "it is the card's firmware")
 
 
 def serve_the_tenant(stage, reader):
@@ -129,7 +134,7 @@ def serve_the_tenant(stage, reader):
     reader.run_block("--from-file=config=tenant-dpus.kubeconfig")
     reader.run_block("kubectl annotate node dpu-$i")
     reader.run_block("kind: MachineConfiguration\n")
-    output = reader.run_block("kubectl get okc -A\n")  # its first command succeeds only if nothing is missing
+    output = reader.run_block(APPLY_BY_HAND)  # its first command succeeds only if nothing is missing
     assert "tenant-1    cluster" in output
     stage.wait_condition("TenantObjectsSynced", "True")
 
@@ -137,6 +142,7 @@ def serve_the_tenant(stage, reader):
     for dpu in DPUS:  # they have rebooted, but the agent started too late to set the card's mode
         report(stage, dpu, State.REBOOT_REQUIRED, "The eswitch is in legacy mode.", waits_for=Disruption.LINK_FLAP)
     stage.wait_condition("HostsConfigured", "False", reason="WaitingForHandOver")
+    stage.wait(lambda: "WaitingForHandOver" in reader.run_block("kubectl get okc -A"), "the documented status")
     for dpu in DPUS:
         boot(stage, dpu)
     stage.wait_condition("HostsConfigured", "True")
@@ -161,7 +167,7 @@ def hand_the_hosts_over(stage, reader):
         assert not cordoned(stage, host)
     stage.wait_condition("OvnKubeReady", "True")
     stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready")
-    assert reader.shell.run("dpu-operator status").count(" Ready ") == 2 * len(DPUS)
+    assert reader.run_block("dpu-operator status").count(" Ready ") == 2 * len(DPUS)
 
     image = "--image=registry.example.com/web"
     reader.shell.run(f"tenant create deployment web -n {SHOP} {image}")
@@ -169,6 +175,7 @@ def hand_the_hosts_over(stage, reader):
     reader.run_block("hosts workload")
     reader.shell.run(f"tenant rollout status deployment web -n {SHOP} --timeout=60s")
     assert [pod for host in HOSTS for pod in pods_on(stage, host)]
+    assert " dpu-host-" in reader.run_block("get pods -n shop")
     reader.shell.run(f"tenant scale deployment web -n {SHOP} --replicas=0")
     stage.wait(lambda: not stage.lab.tenant.admin.list("v1/Pod", SHOP), "the workload's pods to be gone")
 
@@ -176,6 +183,7 @@ def hand_the_hosts_over(stage, reader):
 def upgrade_the_tenant(stage, reader):
     assert "The DPUs can follow from " in reader.run_block(f"--upgrade-to {NEXT}")
     assert "TenantObjectsSynced" in reader.run_block('{.type}{" "}{.reason}')
+    reader.run_block('"maxUnavailable":"10%"')
     assert stage.lab.infra.admin.get(mco.POOL, POOL)["spec"]["maxUnavailable"] == "10%"
     network = NetworkOperator(stage.lab.tenant.admin)
     infra(stage, NEXT)
@@ -193,8 +201,9 @@ def upgrade_the_tenant(stage, reader):
 
 
 def drain_hosts(stage, reader):
+    reader.add_fields("drainHosts: Enabled")
     reader.run_block("--maintenance")
-    stage.wait_condition("DrainGateReady", "True")
+    reader.run_block("tenant-1.yaml\nkubectl wait okc/cluster -n tenant-1 --for=condition=DrainGateReady")
     stage.wait_condition("HostDrainProceeds", "True")
     columns = "custom-columns='NODE:"
     assert "No DPU is about to go down." in reader.run_block(columns)
@@ -209,7 +218,7 @@ def drain_hosts(stage, reader):
     reader.shell.run(f"kubectl uncordon {DPUS[0]}")
     stage.wait(lambda: not held(stage, HOSTS[0]) and not cordoned(stage, HOSTS[0]), "the host to be released")
 
-    assert "**To stop**: `kubectl uncordon` the DPU" in page("operations.md")
+    assert "To stop a drain that you started, `kubectl uncordon` the DPU" in page("reboot-dpus.md")
     run_pod(stage, HOSTS[1], resources=FUNCTION)
     protect(stage)
     draining = drain(stage, DPUS[1])
@@ -238,8 +247,7 @@ def drain_hosts(stage, reader):
 
 
 def run_troubleshooting_commands(stage, reader):
-    for _, text in blocks(page("troubleshooting.md")):
-        assert "TenantObjectsSynced" in reader.shell.run(text)
+    assert "TenantObjectsSynced" in reader.run_block("kubectl describe okc")
     assert "tenant-1/cluster" in {json.loads(line).get("resource") for line in stage.process.text().splitlines()}
     assert "case.tar.gz" in reader.run_block("dpu-operator gather", ends=3)  # simulated machines have no logs
 
@@ -251,6 +259,8 @@ def renew_the_credentials(stage, reader):
     reader.run_block("new.kubeconfig")
     stage.wait(lambda: valid(stage) not in {"", before}, "the new kubeconfig's expiry date")
     assert reader.run_block(ADD_TENANT).count("  renews Secret ") == 2
+    reader.run_block("--rebuilt")  # the tenant is still the same, so this only shows that the command is accepted
+    assert "revokes all of their tokens" in reader.run_block("--revoke")
     stage.wait_condition("TenantCredentialsValid", "True")
 
 
@@ -318,8 +328,9 @@ def uninstall(stage, reader):
 
 
 def again(stage, reader):
-    """Serve the tenant again."""
-    reader.run_block("kubectl get okc -A\n")
+    """Serve the tenant again, without drains."""
+    reader.run_block("cat > tenant-1.yaml")
+    reader.run_block(APPLY_BY_HAND)
     stage.wait(lambda: stage.lab.infra.admin.find(health.MACHINE_CONFIG, health.OURS), "the MachineConfig")
 
 

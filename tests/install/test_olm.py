@@ -113,7 +113,7 @@ class OlmSite:
 
     def roll_back(self, release):
         """Run the documented command that removes only the operator, then install another version."""
-        (remove,) = texts(section(section(page("rollback.md"), "## Roll back the operator"), "### By OLM"))
+        (remove,) = texts(section(section(page("rollback.md"), "## Install the previous version"), "### By OLM"))
         self.shell.run(remove)
         self.olm.offer(release)
         self.approve()
@@ -130,7 +130,7 @@ def install():
 
 def bind():
     """Return the documented command that grants the operator its permissions in a tenant's namespace."""
-    steps = texts(page("add-tenant.md"))
+    steps = texts(page("tenant-accounts.md"))
     (text,) = [each for each in steps if "create rolebinding dpu-network-operator-tenant" in each]
     return text
 

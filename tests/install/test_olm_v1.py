@@ -19,7 +19,7 @@ from tests.install.isolated import isolated_programs
 from tests.install.reader import Reader
 from tests.install.releases import Release
 from tests.install.shell import Shell
-from tests.install.test_olm import OPERATOR_IMAGE, bind, install, version
+from tests.install.test_olm import OPERATOR_IMAGE, bind, version
 from tools import bundle, yamlfiles
 from tools.images import archives
 from tools.images.registry_server import plain_registry
@@ -139,8 +139,8 @@ def test_operator_is_installed_upgraded_and_removed(site, registry, tmp_path):
     write_manifest("0.2.0", "v1")
     reader.run_block("kubectl wait clusterextension")
     stage.wait(lambda: running() == [earlier.operator], "the earlier release to run")
-    for text in install()[3:5]:
-        reader.shell.run(text)
+    reader.run_block("-n openshift-config")
+    reader.run_block("dpu-network-operator/policies")
     operator_run.namespace(admin, "tenant-1")
     stage.kubeconfigs()
     reader.shell.run(bind())

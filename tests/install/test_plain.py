@@ -1,4 +1,4 @@
-"""Installation on plain Kubernetes, without any OpenShift types, following docs/install.md."""
+"""Installation on plain Kubernetes, without any OpenShift types, following docs/without-openshift.md."""
 
 import datetime as dt
 
@@ -12,7 +12,7 @@ from tests.cluster import health
 from tests.install.conftest import opened
 from tests.install.helm import RELEASE
 from tests.install.shell import Shell
-from tests.unit.docpages import blocks, page, section
+from tests.unit.docpages import blocks, page
 from tools.lab.cluster import audit
 from tools.lab.cluster.client import is_ready
 from tools.lab.kubelets import faults, simulated_nodes
@@ -42,7 +42,7 @@ def shell(site, tmp_path):
 
 def test_tenant_is_served_without_openshift(site, shell):
     stage, admin = site.stage, site.stage.lab.infra.admin
-    install, verify = [text for _, text in blocks(section(page("install.md"), "## Without OpenShift"))]
+    install, verify = [text for _, text in blocks(page("without-openshift.md"))]
     shell.run(install)
     stage.tenant_namespace()
     for host in ("dpu-host-1", "dpu-host-2"):  # only dpu-0 has the role, so these hosts need their own network

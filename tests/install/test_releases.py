@@ -1,4 +1,4 @@
-"""Follow upgrade.md, rollback.md, replace-card.md and remove.md, starting from the code and chart of earlier releases.
+"""Follow upgrade-older.md, rollback.md, replace-card.md and remove.md, starting from earlier releases.
 
 The lab is that of `test_docs.py`, but each test has its own, and the DPUs' agents report by themselves.
 """
@@ -8,6 +8,7 @@ import pytest
 from tests.cluster.test_maintenance import SHOP, controllers_in, cordoned, run_pod, switch
 from tests.install.conftest import openshift_site
 from tests.install.helm import RELEASE
+from tests.install.reader import Reader
 from tests.install.releases import Agents, Release
 from tests.install.test_docs import ADD_TENANT, DPU_LABELS, reader
 from tests.unit.docpages import code_spans, page, section
@@ -59,10 +60,12 @@ def install(name, site, reader):
 
 
 def add_tenant_by_hand(release, reader):
-    """Follow the steps of add-tenant.md, with the accounts that the release prints."""
+    """Follow the steps of tenant-accounts.md, with the accounts that the release prints."""
     earlier = f"{release.command} tenant-rbac --maintenance"
-    reader.run_block("kubeconfig dpu-ovnkube tenant-dpus.kubeconfig", **{"dpu-operator tenant-rbac": earlier})
+    reader.run_block("> accounts.yaml", **{"dpu-operator tenant-rbac": earlier})
     for step in (
+        "apply -f accounts.yaml",
+        "kubeconfig dpu-ovnkube tenant-dpus.kubeconfig",
         "create namespace tenant-1",
         "create rolebinding dpu-network-operator-tenant",
         "=tenant-dpus.kubeconfig",
@@ -132,8 +135,10 @@ def test_hosts_of_0_2_0_are_upgraded_repaired_and_removed(site, stage, reader, a
     assert "changes MachineConfig 99-dpu-host-no-open-vswitch" in reader.run_block("hosts prepare --tenant")
     wait_until_served(stage, reader)
 
-    replace_dead_card(stage, reader)
-    replace_working_card(stage, reader)
+    cards = Reader(reader.shell, pages=("replace-card.md",))
+    replace_dead_card(stage, cards)
+    replace_working_card(stage, cards, reader)
+    assert cards.left == []
 
     reader.run_block("hosts take-back", **{"dpu-host-0": "--all"})
     stage.lab.tenant.stop_program("kube-controller-manager")
@@ -170,24 +175,24 @@ def add_new_card(stage, dpu, host):
 
 
 def replace_dead_card(stage, reader):
-    reader.shell.run(f"kubectl --kubeconfig {ADMIN} cordon {HOSTS[1]}\nkubectl delete node {DPUS[1]}")
+    reader.run_block(" cordon", dpu_host_0=HOSTS[1])
+    reader.run_block("delete node", dpu_0=DPUS[1])
     stage.wait_condition("Degraded", "True", reason="HostWithoutDpu")
     add_new_card(stage, DPUS[1], HOSTS[1])
     reader.run_block("hosts prepare --tenant")
-    reader.shell.run(f"kubectl --kubeconfig {ADMIN} uncordon {HOSTS[1]}")
+    reader.run_block("uncordon", dpu_host_0=HOSTS[1])
     wait_until_served(stage, reader)
 
 
-def replace_working_card(stage, reader):
+def replace_working_card(stage, cards, reader):
     reader.run_block("hosts take-back")
-    reader.shell.run(
-        f"kubectl --kubeconfig {ADMIN} drain {HOSTS[0]} --ignore-daemonsets\nkubectl delete node {DPUS[0]}"
-    )
+    cards.run_block("--ignore-daemonsets")
+    cards.run_block("delete node")
     stage.wait_condition("HostsConfigured", "True", contains=f"All {len(DPUS) - 1} DPUs")
     add_new_card(stage, DPUS[0], HOSTS[0])
+    cards.run_block("uncordon")
     reader.run_block("hosts prepare --tenant")
     reader.run_block("hand-over dpu-host-0 --timeout")
-    reader.shell.run(f"kubectl --kubeconfig {ADMIN} uncordon {HOSTS[0]}")
     wait_until_served(stage, reader)
 
 

@@ -25,20 +25,21 @@ __all__ = ["agents", "reader", "site", "stage"]
 
 pytestmark = pytest.mark.long
 
+PAGES = ("serve-hosts.md", "add-host.md", "verify.md", "features.md", "change-mtu.md", "primary-networks.md")
 ATTACHMENT = "NetworkAttachmentDefinition"
 OFFLOAD_CONFIG = ("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")
 
 
 @pytest.fixture
 def topics(stage, reader, agents):
-    """A reader of the three pages, and a tenant whose DPUs are configured."""
+    """A reader of the pages, and a tenant whose DPUs are configured."""
     stage.lab.start_hosts()
     stage.lab.tenant.admin.delete(*OFFLOAD_CONFIG)  # the lab's names its own resource
     stage.lab.tenant.admin.apply(sriov_operator.settings())
     for step in ("helm install dpu-network-operator", "cat > tenant-1", "node dpu-$i", ADD_TENANT):
         reader.run_block(step)
     stage.wait_condition("HostsConfigured", "True", timeout=120)
-    return Reader(reader.shell, pages=("gitops.md", "verify.md", "features.md"))
+    return Reader(reader.shell, pages=PAGES)
 
 
 @pytest.mark.timeout(1200)
@@ -47,6 +48,8 @@ def test_commands_of_the_topic_pages_work(stage, topics):
         hand_over_from_a_file(topics)
         raise_the_mtu(stage, topics)
         assert topics.run_block("dpu-operator verify").startswith("ok ")
+        add_a_host(stage, topics)
+        take_a_host_back(stage, topics)
 
     assert "features" in topics.run_block("--upgrade-to 4.22.1", **{"4.22.1": "4.20.3"})
     topics.skip_block("--primary-networks", "the next test has a release for it")
@@ -66,14 +69,33 @@ def test_hosts_are_prepared_for_primary_networks(stage, topics):
 
 
 def test_taints_are_turned_on_and_removed_by_hand(stage, topics):
-    page, file = Reader(topics.shell, pages=("failed-dpus.md",)), topics.shell.folder / "tenant-1.yaml"
-    resource = yaml.safe_load(file.read_text())
-    resource["spec"] |= yaml.safe_load(page.skip_block("evictAfterSeconds", "it is a part of a file"))["spec"]
-    file.write_text(yaml.safe_dump(resource))
+    page = Reader(topics.shell, pages=("failed-dpus.md",))
+    page.add_fields("spec:\n  maintenance:\n    taintHosts: Enabled")
+    page.add_fields("evictAfterSeconds")
+    page.run_block(ADD_TENANT)
     page.run_block("condition=HostTaintsApplied")
     taints = [{"key": "dpu.openshift.io/unserved", "effect": "NoSchedule"}]
     stage.lab.tenant.admin.patch("v1/Node", "dpu-host-0", {"spec": {"taints": taints}})
     assert "untainted" in page.run_block("taint node")
+    assert page.left == []
+
+
+def test_repository_for_git_serves_the_hosts(stage, topics):
+    """Server-side apply stands in for a sync."""
+    page = Reader(topics.shell, pages=("gitops.md",))
+    for step in ("mkdir", "patch sriovoperatorconfig", "ovnkubeconfig.yaml > site"):
+        page.run_block(step)
+    assert "dpu-host-1  HandOver" in page.run_block("hosts preview")
+    for step in ("argocd-cm", "applications.yaml", "kustomizations.yaml"):
+        page.skip_block(step, "the lab has neither Argo CD nor Flux; test_gitops.py checks their files")
+    with simulated_probes(SimpleNamespace(tenant=stage.lab.tenant.admin), [""]):
+        page.shell.run(f"kubectl --kubeconfig {ADMIN} apply --server-side -f site/tenant")
+        page.shell.run("kubectl apply --server-side -f site/infra")
+        stage.wait_condition("HostsRolledOut", "True", timeout=240)
+    assert page.run_block("hosts list").count("  Served") == 2
+    page.run_block("--only settings")
+    assert "RoleBinding" not in (page.shell.folder / "site/tenant/hosts.yaml").read_text()
+    assert page.left == []
 
 
 def test_tenant_moves_to_certificates_and_shuts_a_dpu_out(stage, reader, agents):
@@ -95,16 +117,37 @@ def test_tenant_moves_to_certificates_and_shuts_a_dpu_out(stage, reader, agents)
 
 
 def hand_over_from_a_file(topics):
-    shell, file = topics.shell, topics.shell.folder / "tenant-1.yaml"
-    resource = yaml.safe_load(file.read_text())
-    resource["spec"] |= yaml.safe_load(topics.skip_block("maxUnavailable: 2", "it is a part of a file"))["spec"]
-    file.write_text(yaml.safe_dump(resource))
+    topics.add_fields("dpu-host-0, dpu-host-1]\n    maxUnavailable")
     for step in ("patch sriovoperatorconfig", "hosts manifests", "apply --server-side"):
         topics.run_block(step)
     assert "dpu-host-1  HandOver  It would be drained" in topics.run_block("hosts preview")
     topics.run_block("kubectl wait", **{"12h": "8m"})
     watch = topics.skip_block("hosts list", "it does not end")
-    assert shell.watch(watch.strip(), until="2 Served").count("  Served") == 2
+    assert topics.shell.watch(watch.strip(), until="2 Served").count("  Served") == 2
+
+
+def add_a_host(stage, topics):
+    topics.run_block("label node dpu-2")
+    topics.run_block("annotate node dpu-2")
+    file = topics.shell.folder / "tenant-1.yaml"
+    resource = yaml.safe_load(file.read_text())
+    resource["spec"]["hosts"]["names"].append("dpu-host-2")
+    file.write_text(yaml.safe_dump(resource))
+    topics.run_block("kubectl wait", **{"12h": "8m"})
+    assert host_state(stage, "dpu-host-2") == "HandedOver"
+    stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready", timeout=120)
+    assert topics.run_block("dpu-operator status").count(" Ready ") == 2 * len(DPUS)
+    topics.run_block(ADD_TENANT)
+
+
+def take_a_host_back(stage, topics):
+    topics.add_fields("takeBack")
+    topics.run_block("kubectl wait", **{"12h": "8m"})
+    assert host_state(stage, "dpu-host-1") == "TakenBack"
+
+
+def host_state(stage, host):
+    return stage.lab.tenant.admin.get("v1/Node", host)["metadata"]["annotations"].get("dpu.openshift.io/host-state")
 
 
 def raise_the_mtu(stage, topics):

@@ -73,7 +73,7 @@ class Site:
         """Install the operator as "Without OpenShift" prints it."""
         (self.shell.folder / "dpu-operator.digest").write_text(self.images.operator(self.lab.registry))
         (self.shell.folder / "dpu-agent.digest").write_text(agent_digest)
-        self.shell.run(manual("install.md", "## Without OpenShift")[0])
+        self.shell.run(manual("without-openshift.md", "## Steps")[0])
 
     def add_tenant(self, **spec):
         admin = self.lab.tenant.network_access("admin", "system:masters")

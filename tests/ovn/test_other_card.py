@@ -21,7 +21,7 @@ SOURCE_ROUTING = (
     f"route add default via {NODE_GATEWAY} table 100",
     f"rule add from {NODE_ADDRESS} to {PORT_SUBNET} table 100",
 )
-"""What the settings in docs/hosts.md make NetworkManager do."""
+"""What the settings in docs/host-checks.md make NetworkManager do."""
 
 
 def move_address_to_another_card(site):

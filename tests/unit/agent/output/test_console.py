@@ -160,7 +160,8 @@ def test_status_shows_the_settings_as_documented(reading):
     now = {"INTERNAL_CPU_OFFLOAD_ENGINE": 0, "SRIOV_EN": 1, "NUM_OF_VFS": 16}
     found = settings(current=now, next_boot=now | {"NUM_OF_VFS": 0}, rshim_disabled=True)
     lines = status_lines(Telemetry(replace(card(), settings=found), settings_age=12, reading_settings=reading))
-    assert next(blocks(page("firmware.md")))[1].strip() in "\n".join(lines)
+    (shown,) = (text for language, text in blocks(page("firmware.md")) if language == "text")
+    assert shown.strip() in "\n".join(lines)
     assert ("reading them now" in lines[-1]) == reading
 
 

@@ -164,8 +164,8 @@ def test_without_policies_a_change_reboots(visibility):
 
 
 def documented():
-    """Return the effective policies of an administrator who has followed docs/install.md."""
-    documents = [yaml.safe_load(text) for language, text in blocks(page("install.md")) if language == "yaml"]
+    """Return the effective policies of an administrator who has followed docs/avoid-reboots.md."""
+    documents = [yaml.safe_load(text) for language, text in blocks(page("avoid-reboots.md")) if language == "yaml"]
     (policy,) = [each["spec"]["nodeDisruptionPolicy"] for each in documents if each["kind"] == "MachineConfiguration"]
     return policies(**policy)
 
