@@ -40,7 +40,7 @@ class Shell:
         installed = commands.environment(self.folder / "venv", commands.wheel(self.folder / "dist"))
         for name in ("dpu-operator", "kubectl-dpu"):
             self._program(name, str(installed / name))
-        for name in ("charts", "operator"):
+        for name in ("charts", "examples"):
             (self.folder / name).symlink_to(directories.REPOSITORY / name)
 
     def _program(self, name, *argv):

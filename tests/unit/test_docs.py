@@ -339,6 +339,7 @@ FOLLOWED_BY = {
         ),
         "install/test_topic_pages.py",
     ),
+    "sign-images.md": "images/test_published.py",
     "replace-card.md": "install/test_releases.py",
     "olm-v1.md": "install/test_olm_v1.py",
     "without-openshift.md": "install/test_plain.py",
