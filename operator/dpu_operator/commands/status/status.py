@@ -129,7 +129,7 @@ def _wrong(record: Health) -> str:
     if record.cause is None:
         return "agent warning" if record.warning else ""
     if record.awaits_hand_over:
-        return "nothing; waits for its hand-over"
+        return "nothing; host has its own network"
     return "nothing; hand-over or take-back under way" if is_transition(record.cause) else in_words(record.cause.reason)
 
 

@@ -16,6 +16,7 @@ from dpu_operator.model.fields import labels_of, name_of
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.features.table import PRIMARY_NETWORKS_SINCE
+from dpu_operator.plan.nodes.host_label import hosts_command
 from dpu_operator.plan.tenant.topology import detect
 
 _SMART_NIC = "network.operator.openshift.io/smart-nic"
@@ -46,7 +47,7 @@ def obstacles(side: HostSide, functions: int) -> Iterator[Problem]:
         yield host_problem(
             f"The hosts are prepared for {current - 1} primary networks. Another number reassigns virtual functions "
             f"that are in use on {listed(list(served), 10)}.",
-            "Run `dpu-operator hosts take-back --all` first, and hand the hosts over again afterwards.",
+            f"Run {hosts_command('take-back --all')} first, and hand the hosts over again afterwards.",
         )
     elif others := [name_of(node) for node in side.tenant.nodes if _SMART_NIC in labels_of(node)]:
         yield host_problem(

@@ -32,6 +32,7 @@ from dpu_operator.plan.nodes.host_label import (
     SINCE,
     UNVERIFIED,
     WARNINGS,
+    hosts_command,
 )
 
 KEPT = (
@@ -57,7 +58,7 @@ def obstacle(seen: Observation) -> Problem | None:
     if dependent := [name for name in seen.marked_hosts if not seen.host(name).has_own_network]:
         return host_problem(
             f"Nothing was removed, because these hosts do not have their own network: {listed(dependent, 10)}.",
-            "Run `dpu-operator hosts take-back --all` first.",
+            f"Run {hosts_command('take-back --all')} first.",
         )
     return None
 

@@ -114,7 +114,8 @@ class StatusBuilder:
     def _condition(self) -> Condition:
         done = len(self.diff.done)
         totals = f"{done} of {counted(done + len(self.moves), 'host')} done."
-        remark = " status.hosts.checks has failures or warnings." if self.checks else ""
+        worst = "failures" if any(each.result is CheckResult.FAILED for each in self.checks) else "warnings"
+        remark = f" status.hosts.checks has {worst}." if self.checks else ""
         for reason, message in self._obstacles():
             return _false(reason, f"{totals} {message}".rstrip() + remark)
         if not done:

@@ -16,6 +16,7 @@ from dpu_operator.model.kinds import DISRUPTION_BUDGET, Obj
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.maintenance.pods import is_static
+from dpu_operator.plan.nodes.host_label import hosts_command
 
 EVERY_WORKLOAD = "all"
 
@@ -106,14 +107,14 @@ def _remedy(risk: Risk) -> str:
     if not risk.replica.works_on_workers:
         return (
             "Make room on a host that a DPU serves, or remove its virtual function: by its namespace's label, or with "
-            f"`dpu-operator hosts workload {quoted(risk.workload)} --undo`."
+            f"{hosts_command(f'workload {quoted(risk.workload)} --undo')}."
         )
     return f"{_prepare(risk)} Or make room for it on a worker without a DPU."
 
 
 def _prepare(risk: Risk) -> str:
     if _kind(risk.workload) in ("deployment", "statefulset", "daemonset", "cronjob"):
-        return f"`dpu-operator hosts workload {quoted(risk.workload)}` prepares it for hosts."
+        return f"{hosts_command(f'workload {quoted(risk.workload)}')} prepares it for hosts."
     return "Prepare its pods for hosts, as docs/workloads.md describes."
 
 

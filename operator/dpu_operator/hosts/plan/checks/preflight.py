@@ -18,7 +18,7 @@ from dpu_operator.model.kinds import SRIOV_NODE_STATE
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import is_in_transition
+from dpu_operator.plan.nodes.host_label import hosts_command, is_in_transition
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import detect
 
@@ -140,7 +140,7 @@ def _unmanaged_pods(host: HostState) -> Iterator[Finding]:
 def _daemon_sets(host: HostState) -> Iterator[Finding]:
     pods = workloads.daemon_set_pods(host)
     kept_off = [pod for pod in pods if not workloads.tolerates_taint(pod)]
-    allow = "`dpu-operator hosts workload NAMESPACE/daemonset/NAME` adds the toleration."
+    allow = f"{hosts_command('workload NAMESPACE/daemonset/NAME')} adds the toleration."
     has_policies = virtual_functions.has_policies(detect(host.side.tenant).minor)
     if names := workloads.list_daemon_sets(pod for pod in kept_off if not workloads.has_pod_network(pod)):
         yield warning(f"The taint will keep {names} off {host.name} once their running pods are replaced. {allow}")

@@ -78,9 +78,16 @@ async def test_warnings_stay_after_the_hand_over_and_a_restart(world, operator):
     await operator.restart()
     await operator.step()
     assert [names for message, names in operator.checks("warning").items() if "shop/csi" in message] == [[FIRST]]
+    assert operator.condition.message.endswith("status.hosts.checks has warnings.")
     world.annotate(FIRST, {WARNINGS: None})
     await operator.step()
     assert operator.status["checks"] == []
+
+
+async def test_new_dpu_leaves_no_warning(world, operator):
+    world.report(DPU, State.REBOOT_REQUIRED, waits_for=Disruption.LINK_FLAP, host_pf_macs=(mac_of(0),))
+    await operator.reaches("HostsMoved", names=[FIRST])
+    assert (world.disrupted, operator.status["checks"]) == ({DPU: []}, [])
 
 
 async def test_nothing_is_prepared_before_the_administrators_settings(world, operator):

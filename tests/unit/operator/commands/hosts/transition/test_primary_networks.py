@@ -76,7 +76,10 @@ def test_count_set_by_the_administrator_is_followed(tenant, command, value, expe
 def test_number_changes_only_while_no_host_is_handed_over(tenant, command):
     tenant.prepare()
     command.hand_over()
-    assert "take-back --all` first" in command.confirmed("prepare", "--primary-networks=1", code=3).err
+    assert (
+        "take-back --all --tenant-kubeconfig ADMIN` first"
+        in command.confirmed("prepare", "--primary-networks=1", code=3).err
+    )
     assert count(tenant) is None
     command.confirmed("prepare", "--primary-networks=0", code=0)
     command.take_back()
