@@ -99,6 +99,7 @@ def test_documented_lifecycle_from_install_to_removal(stage, reader):
         reader.skip_block(fragment, "test_releases.py rolls back to earlier releases, and removes everything")
     for fragment in ("kubectl annotate node dpu-0 dpu-1", "kubectl delete crd"):
         reader.skip_block(fragment, "test_releases.py removes everything")
+    reader.skip_block("condition=HostsRolledOut", "test_topic_pages.py takes a host back with the same block")
     assert [text for _, text in reader.left] == []
 
 

@@ -155,7 +155,7 @@ def collect_epilogs(parser):
 def inline(program):
     """Return the commands in inline code, except bare names and synopses (`up | down`, `break …`)."""
     texts = [code for path in PAGES for code in code_spans(path.read_text())]
-    commands = [text for text in texts if re.match(rf"(?:\S*/)?{program} (?:hosts )?+[a-z-]+ \S", text)]
+    commands = [text for text in texts if re.match(rf"(?:\S*/)?{program} (?:hosts )?+[a-z]+ \S", text)]
     plain = [text for text in commands if not re.search(r"[|…]", text)]
     return [line for text in plain for line in command_lines(text.replace("[", "").replace("]", ""), program)]
 

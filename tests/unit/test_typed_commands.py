@@ -22,8 +22,12 @@ UNTRIED = {
     "mstconfig -d {address} set INTERNAL_CPU_OFFLOAD_ENGINE=0",
     "mstconfig -d {address} set LAG_RESOURCE_ALLOCATION=1",
     "mstconfig -d {found[0].address} set LINK_TYPE_P1=ETH",
+    "lspci -d 15b3:",
     "chronyc sources",
     "chronyc tracking",
+    # they are for the reader's own registry
+    "buildah login",
+    "export REGISTRY=images.example.com/dpu",
     # the parts of OpenShift's client that kubectl does not have
     "oc adm inspect",
     "oc adm must-gather --image=$REGISTRY/dpu-operator:v1",

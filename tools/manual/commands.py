@@ -3,13 +3,16 @@
 import argparse
 import re
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from dpu_agent import cli as agent
 from dpu_operator import cli as operator
 from tools.manual.markdown import code_list, from_plain, paragraph, table
 
-_PARSERS = {"dpu-operator": operator._parser, "dpu-agent": agent._parser}
+_PARSERS: dict[str, Callable[[], argparse.ArgumentParser]] = {
+    "dpu-operator": operator._parser,
+    "dpu-agent": agent._parser,
+}
 
 
 def render(program: str) -> str:
