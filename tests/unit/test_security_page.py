@@ -13,6 +13,7 @@ LIMITS = {
     "Memory of stored objects": "kube.budget:MEMORY kube.budget:MEMORY_PER_HOST",
     "Stored objects": "kube.budget:OBJECTS",
     "One response or watch event": "kube.budget:MESSAGE_BYTES kube.budget:MESSAGE_MEMORY",
+    "Watch events": "kube.budget:EVENT_BURST kube.budget:EVENT_RATE kube.budget:SMALLEST_READ",
     "Reads": "kube.budget:READ_BURST kube.budget:READ_RATE kube.budget:SMALLEST_READ",
     "Writes into infra": "kube.throttle:WRITE_BURST kube.throttle:WRITE_RATE kube.throttle:SMALLEST_WRITE",
     "Planning": "kube.throttle:PLANNING_BURST kube.throttle:PLANNING_SHARE",

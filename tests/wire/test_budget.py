@@ -3,6 +3,8 @@
 import json
 import tracemalloc
 from contextlib import aclosing
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 import pytest_asyncio
@@ -80,6 +82,21 @@ async def test_flood_of_watch_events_is_rejected(server, access, monkeypatch):
             await anext(stream)
         with pytest.raises(OverBudget, match="keeps sending more than"):
             await anext(stream)
+
+
+@pytest.mark.parametrize(("burst", "paused"), [(2, True), (100, False)])
+async def test_watch_is_slowed_down_after_its_burst(server, access, monkeypatch, burst, paused):
+    sleep = AsyncMock()
+    monkeypatch.setattr(budget, "asyncio", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(budget, "EVENT_BURST", burst * budget.SMALLEST_READ)
+    monkeypatch.setattr(budget, "EVENT_RATE", 1)
+    sent = [config_map("a", version) for version in range(10)]
+    async with Cluster(access, budget=TenantBudget()) as tenant, await watch(tenant) as stream:
+        await server.until(lambda: server.streams)
+        for each in sent:
+            await server.emit("MODIFIED", each)
+        assert [(await anext(stream))[1] for _ in sent] == sent
+    assert sleep.called is paused
 
 
 async def test_unfinished_watch_event_is_limited(server, tenant, monkeypatch):

@@ -5,6 +5,7 @@ response before it is parsed and every object before it is stored. The first vio
 reads fail, and the owner closes the client and tries again later with a new one.
 """
 
+import asyncio
 import json
 import sys
 from collections.abc import Callable
@@ -36,6 +37,10 @@ READ_RATE = 2 * MIB
 """Bytes per second after the burst. The heartbeats of 5,000 Nodes are a sixth of it."""
 SMALLEST_READ = 16 * 1024
 """What a smaller response or event is charged, so that the rate also limits their number."""
+EVENT_BURST = 1 * MIB
+"""Bytes of watch events that are handled without a pause."""
+EVENT_RATE = 4 * MIB
+"""Bytes of watch events per second after that. It is above READ_RATE, so that a lasting flood is still reported."""
 
 _BYTES_PER_VALUE, _BYTES_PER_CONTAINER = 45, 70
 """CPython's average overhead for objects like a Node."""
@@ -58,6 +63,7 @@ class TenantBudget:
         self._on_exceeded = on_exceeded
         self._violation = ""
         self._reads = TokenBucket(burst=READ_BURST, rate=READ_RATE)
+        self._events = TokenBucket(burst=EVENT_BURST, rate=EVENT_RATE)
         self.stored = Pool(memory, self._exceed)
         """The objects that the watches hold."""
         self.loading = Pool(memory + MESSAGE_BYTES, self._exceed)
@@ -72,6 +78,12 @@ class TenantBudget:
         if self._reads.seconds_until():
             limit = f"{READ_RATE // MIB} MiB or {READ_RATE // SMALLEST_READ} changes per second"
             self._exceed(f"The tenant keeps sending more than {limit}, most recently for {source}")
+
+    async def pause_after(self, event: bytes) -> None:
+        """Slow a flood of watch events down. READ_BURST is sized for lists, and would let it occupy the event loop."""
+        self._events.charge(max(len(event), SMALLEST_READ))
+        if seconds := self._events.seconds_until():
+            await asyncio.sleep(seconds)
 
     def check_length(self, length: int, source: str) -> None:
         """Raise `OverBudget` if a response or watch event, which may be incomplete, is too long."""
@@ -157,6 +169,11 @@ class Meter:
         """Charge a complete response or watch event. Raise `OverBudget` if it must not be parsed."""
         if self._budget:
             self._budget.admit(message, self._source)
+
+    async def pause_after(self, event: bytes) -> None:
+        """Wait until the next watch event may be read."""
+        if self._budget:
+            await self._budget.pause_after(event)
 
     def add_page(self, objects: list[Obj]) -> None:
         """Record one more page of an incomplete list."""

@@ -245,6 +245,7 @@ class Stream(AsyncIterator[tuple[str, Obj]]):
                 for line in lines.feed(chunk):
                     self._meter.admit(line)
                     yield to_event(line, secret=self._secret)
+                    await self._meter.pause_after(line)
                 self._meter.buffer(lines.unfinished)
             if lines.unfinished:
                 failure = Unreachable("the stream was cut in the middle of a line", sent=True)

@@ -64,6 +64,8 @@ class ObjectStore:
         self._same = same
         self._routine = routine
         self._objects: dict[tuple[str, str], Obj] = {}
+        self._sizes: dict[tuple[str, str], int] = {}
+        """What each object was charged, if there is a share. An estimate takes as long as parsing the object."""
         self._all: tuple[Obj, ...] | None = None
         self._journals: weakref.WeakSet[Journal] = weakref.WeakSet()
         self.visibility = Visibility.UNSEEN
@@ -111,7 +113,7 @@ class ObjectStore:
 
     def clear(self) -> None:
         """Free the objects now. A stopped store is part of reference cycles, which are collected only rarely."""
-        self._objects, self._all, self.visibility = {}, None, Visibility.UNSEEN
+        self._objects, self._sizes, self._all, self.visibility = {}, {}, None, Visibility.UNSEEN
 
     async def run(self) -> None:
         """Follow the source until cancelled."""
@@ -143,7 +145,8 @@ class ObjectStore:
     def _replace(self, items: Iterable[Obj]) -> None:
         fresh = {_key(obj): obj for obj in items}
         if self.share:
-            self.share.resize(memory=sum(map(estimate_memory, fresh.values())), objects=len(fresh))
+            self._sizes = {key: estimate_memory(obj) for key, obj in fresh.items()}
+            self.share.resize(memory=sum(self._sizes.values()), objects=len(fresh))
         same = self.complete and _versions(fresh) == _versions(self._objects)
         self._objects, self._all = fresh, None
         for journal in self._journals:
@@ -168,7 +171,7 @@ class ObjectStore:
     def _put(self, key: tuple[str, str], obj: Obj | None) -> bool:
         """Store or remove an object. Return whether its content changed."""
         known, kept = self._objects.get(key), None if obj is None else self._keep(obj)
-        self._charge(known, kept)
+        self._charge(key, kept)
         self._all = None
         if kept is None:
             self._objects.pop(key, None)
@@ -181,10 +184,12 @@ class ObjectStore:
             journal.note(key[1], known, kept, routine=routine)
         return True
 
-    def _charge(self, before: Obj | None, after: Obj | None) -> None:
+    def _charge(self, key: tuple[str, str], obj: Obj | None) -> None:
         if share := self.share:
-            growth = (estimate_memory(after) if after else 0) - (estimate_memory(before) if before else 0)
-            share.resize(memory=share.memory + growth, objects=share.objects + bool(after) - bool(before))
+            freed = self._sizes.pop(key, 0)
+            if obj:
+                self._sizes[key] = estimate_memory(obj)
+            share.resize(memory=share.memory - freed + self._sizes.get(key, 0), objects=len(self._sizes))
 
     def _broken(self, visibility: Visibility | None) -> None:
         """Record a denial or an unserved type. That says nothing about the objects, so they are kept."""

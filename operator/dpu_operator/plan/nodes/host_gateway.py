@@ -43,7 +43,7 @@ class Gateways:
             if max(len(addresses), len(hops)) > ADDRESS_LIMIT:
                 excess = f"{GATEWAY_ANNOTATION} has more than {ADDRESS_LIMIT} addresses or next hops"
                 self._ignored.append((name_of(node), excess))
-            elif gateway := _gateway(addresses, hops):
+            elif hops and (gateway := _gateway(addresses, hops)):
                 found[gateway] += 1
         self._ranked = sorted(found, key=lambda gateway: (-found[gateway], gateway))
         self._ranks: dict[int, dict[int, int]] = {}

@@ -101,7 +101,7 @@ def annotated(node: Obj, annotation: str) -> object:
     """Return the value of a JSON annotation, or None if it is missing, invalid or longer than ANNOTATION_LIMIT."""
     text = text_at(node, "metadata", "annotations", annotation)
     try:
-        return json.loads(text) if len(text) <= ANNOTATION_LIMIT else None
+        return json.loads(text) if 0 < len(text) <= ANNOTATION_LIMIT else None
     except (ValueError, RecursionError):
         return None
 
