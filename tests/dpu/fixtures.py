@@ -44,6 +44,10 @@ class Place:
         if not (running and self.configured and _well(self.vm)):
             if self.reliable and not self.configured:
                 as_new(self.vm)
+                # The guest's Open vSwitch 3.1.0 remembers the tc rules of a card that was removed under traffic, and
+                # may then be unable to delete the next card's. 3.1.1 fixes that (lib/netdev-offload-tc.c,
+                # `del_filter_and_ufid_mapping`).
+                self.vm.sh("systemctl restart ovs-vswitchd", timeout=120)
             else:
                 self.start()
             if running:
