@@ -16,6 +16,7 @@ from dpu_agent.model.steps import (
     KeepPortNumber,
     MovePort,
     NameUplink,
+    PurgeFlows,
     RecordHostMac,
     RecreatePort,
     ReleaseNetdev,
@@ -38,8 +39,8 @@ _RENAME_SECONDS = 0.5
 """How long udev gets for new representors before the first attempt to verify a mode change."""
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 0.5
 _PORT_STEPS = (AddPort, MovePort, RecreatePort, RemovePort, NameUplink, ReleaseNetdev, KeepPortNumber, RecordHostMac)
-_BRIDGE_STEPS = (SetLink, *_PORT_STEPS)
-_OVS_STEPS = (SetOffload, RestartVswitchd, *_PORT_STEPS)
+_BRIDGE_STEPS = (SetLink, PurgeFlows, *_PORT_STEPS)
+_OVS_STEPS = (SetOffload, RestartVswitchd, PurgeFlows, *_PORT_STEPS)
 
 
 class Observer(Protocol):
@@ -167,6 +168,8 @@ def perform(action: Action, machine: Machine) -> None:
             machine.services.restart_vswitchd()
         case ReleaseNetdev():
             machine.datapath.release(action.netdev)
+        case PurgeFlows():
+            machine.datapath.purge()
         case SetLink():
             machine.links.set_link(action.netdev, up=action.up, mtu=action.mtu)
         case AddPort():
@@ -246,7 +249,8 @@ def _is_observed(action: Action, observation: Observation) -> bool:
     if isinstance(action, TriggerUdev):
         return find_unseen(observation, "udev") is None
     if isinstance(action, _OVS_STEPS):
-        return observation.ovs is not None
+        uncounted = isinstance(action, PurgeFlows) and observation.dead_flows is None
+        return observation.ovs is not None and not uncounted
     return True
 
 

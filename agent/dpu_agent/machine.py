@@ -249,6 +249,14 @@ class Datapath(Protocol):
         """Remove the netdev from the kernel datapath, if it is there."""
         ...
 
+    def dead_flows(self, ports: Mapping[str, int]) -> int | None:
+        """See `Observation.dead_flows`. `ports` has each port's ifindex by name; a change causes a new count."""
+        ...
+
+    def purge(self) -> None:
+        """Delete all flows from the datapath, including the offloaded ones."""
+        ...
+
     def flows(self, uplink: str) -> Flows:
         """Count the flows to and from the uplink and tunnels. This is costly for ovs-vswitchd, so it is cached."""
         ...

@@ -74,9 +74,21 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
         seen = replace(seen, netdevs=netdevs, unseen=tuple(collector.unseen))
     if at_boot:
         return seen
+    if ports := _offloading_ports(seen):
+        responds = collector.is_available("vswitchd")
+        seen = replace(seen, dead_flows=machine.datapath.dead_flows(ports) if responds else None)
     if lacks_uplink(seen):
         return replace(seen, bridge_builder=_builder(machine))
     return replace(seen, flows=_count_flows(machine.datapath.flows, unverified_uplink(seen)))
+
+
+def _offloading_ports(seen: Observation) -> dict[str, int]:
+    """Return the ifindexes of the card's netdevs, bonds and VLANs that are open ports on any bridge, by name."""
+    if seen.ovs is None or not seen.ovs.vswitchd or seen.ovs.hw_offload.lower() != "true":
+        return {}
+    interfaces = (each for bridge in seen.ovs.bridges for port in bridge.ports for each in port.interfaces)
+    opened = {each.name for each in interfaces if (each.ofport or 0) > 0}
+    return {each.name: each.ifindex for each in seen.netdevs if each.name in opened and (each.function or each.kind)}
 
 
 def _builder(machine: Machine) -> BridgeBuilder | None:

@@ -15,6 +15,7 @@ from tools.virtual_dpu.dpu import (
     configure,
     database,
     get,
+    host_reaches_wire,
     metric,
     nudge,
     pings,
@@ -24,10 +25,11 @@ from tools.virtual_dpu.dpu import (
     short,
     status,
 )
-from tools.virtual_dpu.qemu.vm import FUNCTIONS, KNOBS
+from tools.virtual_dpu.qemu.vm import FUNCTIONS, HOST_ADDRESS, KNOBS
 
 PORT = "c1pf0hpf"
 RESTARTS = 'dpu_agent_steps_done_total{step="RestartVswitchd"}'
+PURGES = 'dpu_agent_steps_done_total{step="PurgeFlows"}'
 LINK_EVENTS = 'dpu_agent_events_total{source="links"}'
 VSWITCHD_EVENTS = 'dpu_agent_events_total{source="vswitchd"}'
 BRIDGE_KEYS = ("bridge-uplink", HOST_OFPORT_KEY, HOST_MAC_KEY)
@@ -190,6 +192,41 @@ def test_port_reopens_when_representor_returns(vm):
     works(vm)
     vm.host_side()
     pings(vm)
+
+
+@contextmanager
+def inbound_traffic(vm):
+    """Keep a tc rule from the uplink to the host in use. Its OpenFlow flow has the port's number, as ovnkube's do."""
+    mac = vm.sh("ip netns exec host cat /sys/class/net/hostpf0/address").strip()
+    match = f"in_port=p0,dl_dst={mac}"
+    # By default, a revalidation deletes flows with few packets, and the rate depends on this machine's load.
+    vm.sh(f"""set -e
+        ovs-vsctl set open_vswitch . other_config:min-revalidate-pps=1 other_config:max-idle=600000
+        ovs-ofctl add-flow br-ex {match},actions=output:{PORT}
+        ip -n wire neighbour replace {HOST_ADDRESS} lladdr {mac} dev wire0""")
+    vm.service("inbound", f"exec ip netns exec wire ping -q -i 0.1 {HOST_ADDRESS}")
+    try:
+        eventually(lambda: PORT in vm.sh("tc filter show dev p0 ingress protocol ip"), "a tc rule to the host")
+        yield
+    finally:
+        vm.sh(f"""systemctl stop inbound
+            ip -n wire neighbour del {HOST_ADDRESS} dev wire0
+            ovs-ofctl del-flows br-ex {match}
+            ovs-vsctl remove open_vswitch . other_config min-revalidate-pps max-idle""")
+
+
+def test_flows_to_replaced_representor_are_purged(vm):
+    knob, purges = f"{KNOBS}/{FUNCTIONS[0]}/host_pf", metric(vm, PURGES)
+    with inbound_traffic(vm):
+        # The representor is back before the next revalidation, as it can be if ovs-vswitchd is busy.
+        with without(vm, "kill -STOP $(pidof ovs-vswitchd)", "kill -CONT $(pidof ovs-vswitchd)"):
+            vm.sh(f"ip netns del host; echo 0 >{knob}; echo 1 >{knob}; udevadm settle")
+            assert "to device *" in vm.sh("tc filter show dev p0 ingress")
+        vm.host_side()
+        assert host_reaches_wire(vm)
+        resync(vm)
+        assert metric(vm, PURGES) == purges + 1
+        eventually(lambda: PORT in vm.sh("tc filter show dev p0 ingress protocol ip"), "a new tc rule to the host")
 
 
 @contextmanager

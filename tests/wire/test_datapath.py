@@ -162,3 +162,40 @@ def test_netdev_is_released_by_its_number(tmp_path, netdev, deleted):
 def test_failed_release_is_reported(tmp_path, response, text):
     with vswitchd(tmp_path, response), pytest.raises(MachineError, match=text):
         VswitchdDatapath(tmp_path).release("renamed")
+
+
+@pytest.mark.parametrize(
+    ("ending", "dead"),
+    [
+        ("dp:tc, actions:ovs-system", 1),
+        ("offloaded:yes, dp:tc, actions:pop_vlan,4294967295,br-ex", 1),
+        ("dp:tc, actions:check_pkt_len(size=1514,gt(drop),le(ovs-system))", 1),
+        ("dp:tc, actions:drop", 0),
+        ("dp:ovs, actions:userspace(pid=4294967295,slow_path(action))", 0),
+    ],
+)
+def test_flow_to_deleted_netdev_is_dead(tmp_path, ending, dead):
+    with vswitchd(tmp_path, result(f"{FLOWS}in_port(genev_sys_6081),eth(), {ending}\n")):
+        assert VswitchdDatapath(tmp_path).dead_flows({"p0": 3}) == dead
+
+
+def test_dead_flows_are_recounted_only_after_replacement_or_purge(tmp_path):
+    now = [0.0]
+    part = VswitchdDatapath(tmp_path, clock=lambda: now[0])
+    with vswitchd(tmp_path, result(FLOWS)) as requests:
+        for vfs, dumps in (({}, 1), ({"vf0": 7}, 1), ({}, 1), ({"vf0": 7}, 1), ({}, 1), ({"vf0": 8}, 2)):
+            now[0] += KEPT
+            assert (part.dead_flows({"p0": 3, **vfs}), len(requests)) == (0, dumps)
+        part.purge()
+        part.dead_flows({"p0": 3})
+    assert [each["method"] for each in requests[2:]] == ["revalidator/purge", "dpctl/dump-flows"]
+
+
+@pytest.mark.parametrize(("response", "dead"), [(b"", None), (result("eth(), dp:tc, actions:ovs-system\n"), 1)])
+def test_failed_or_positive_count_is_repeated_with_backoff(tmp_path, response, dead):
+    now = [0]
+    part = VswitchdDatapath(tmp_path, clock=lambda: now[0])
+    with vswitchd(tmp_path, response) as requests:
+        for now[0] in range(60):
+            assert part.dead_flows({"p0": 3}) == dead
+    assert len(requests) == 5

@@ -5,7 +5,7 @@ import re
 import socket
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -20,6 +20,11 @@ PING_SECONDS = 10.0
 """How long ovs-vswitchd may be silent. Its main thread can be busy for seconds while it reconfigures a large bridge."""
 PING_INTERVAL = 5.0
 """Seconds for which a response is trusted, so that a burst of observations does not wait for each reconfiguration."""
+RECHECK = 2.0
+"""Seconds before `dead_flows` repeats a count that failed or found some. The delay doubles each time, up to `KEPT`."""
+_NO_PORT = frozenset({"ovs-system", "4294967295"})
+"""How a dump shows an output to a deleted netdev: as port 0, or since Open vSwitch 3.7 as ODPP_NONE
+(lib/netdev-offload-tc.c, later lib/dpif-offload-tc-netdev.c, the case `TC_ACT_OUTPUT`)."""
 _COMMAND = ("dpctl/dump-flows", ("--more", "--names"))
 _DATAPATH = "system@ovs-system"
 _TUNNEL = re.compile(r"(?:genev|vxlan|gre)_sys(?:_\d+)?")
@@ -48,6 +53,10 @@ class VswitchdDatapath:
         self._clock = clock
         self._cached: tuple[str, float, Flows] | None = None
         self._next_ping = float("-inf")
+        self._ifindexes: dict[str, int] = {}
+        self._dead: int | None = None
+        self._next_check = float("-inf")
+        self._check_delay = RECHECK
         self._calls = AbandonableCalls(
             "It sets up no new flows meanwhile. See `journalctl -u ovs-vswitchd`; if this persists, run "
             "`systemctl restart ovs-vswitchd`."
@@ -71,6 +80,37 @@ class VswitchdDatapath:
         ports = self._call("dpctl/show", _DATAPATH)
         if found := re.search(rf"^\s*port (\d+): {re.escape(netdev)}$", ports, re.MULTILINE):
             self._call("dpctl/del-if", _DATAPATH, found[1])
+
+    def dead_flows(self, ports: Mapping[str, int]) -> int | None:
+        """Count the tc flows whose output netdev was deleted. Return None if the flows cannot be listed.
+
+        A dump is costly, so a count of zero stays valid until a port is seen with another ifindex than before.
+        """
+        if any(self._ifindexes.get(name, index) != index for name, index in ports.items()):
+            self._forget_dead_flows()
+        self._ifindexes.update(ports)
+        if self._dead != 0 and self._clock() >= self._next_check:
+            try:
+                self._dead = sum(map(_is_dead, self._dump_flows()))
+            except MachineError:
+                self._dead = None
+            self._next_check = self._clock() + self._check_delay
+            self._check_delay = min(2 * self._check_delay, KEPT)
+        return self._dead
+
+    def _forget_dead_flows(self) -> None:
+        self._dead = None
+        self._next_check = float("-inf")
+        self._check_delay = RECHECK
+
+    def purge(self) -> None:
+        """Delete all datapath flows.
+
+        `dpctl/del-flow` could delete a single one, but it leaves the revalidator's record of the flow, which prevents
+        its reinstallation (ofproto/ofproto-dpif-upcall.c, `try_ukey_replace`).
+        """
+        self._forget_dead_flows()
+        self._call("revalidator/purge")
 
     def _call(self, command: str, *arguments: str) -> str:
         """Run a command whose response is short, and return its output."""
@@ -144,6 +184,10 @@ def _parsed(text: bytes) -> dict[str, object] | None:
     except ValueError:
         return None
     return found if isinstance(found, dict) else {}
+
+
+def _is_dead(flow: str) -> bool:
+    return not _NO_PORT.isdisjoint(_WORD.findall(flow.partition(" dp:tc, actions:")[2]))
 
 
 def count(lines: Iterable[str], uplink: str, bridge: str = "") -> Flows:

@@ -10,6 +10,7 @@ from dpu_agent.model.steps import (
     Action,
     AddPort,
     MovePort,
+    PurgeFlows,
     RecreatePort,
     RemovePort,
     RestartVswitchd,
@@ -49,6 +50,8 @@ _COSTLY = (3, 600.0)
 _PORT = (120, 60.0)
 """Restoring a bridge port is cheap, so its limit is higher."""
 _OTHER = (20, 60.0)
+_QUICK_PURGES = 3
+"""After this many failed purges, the next ones are rare, because each takes all traffic out of the hardware briefly."""
 
 
 def _limit(action: Action) -> tuple[int, float]:
@@ -93,8 +96,9 @@ class Retries:
         failure = replace(failure, attempts=attempts)
         # A terminal failure skips the quick retries, even if the machine keeps changing.
         pause = self.timing.backoff(attempts + (self.timing.soon - 1 if failure.terminal else 0), self._random())
-        due = now + (self.timing.terminal if failure.terminal else pause)
-        self._waiting[failure.step.action] = _Waiting(failure, since=now, pause=pause, due=due)
+        firm = isinstance(failure.step.action, PurgeFlows) and attempts >= _QUICK_PURGES
+        due = now + (self.timing.terminal if failure.terminal or firm else pause)
+        self._waiting[failure.step.action] = _Waiting(failure, since=now, pause=pause, due=due, firm=firm)
         return failure
 
     def done(self, step: Step, now: float) -> None:

@@ -82,6 +82,15 @@ class ReleaseNetdev:
 
 
 @dataclass(frozen=True, slots=True)
+class PurgeFlows:
+    """Empty the datapath's flow cache, which the next packets fill again. OpenFlow tables and conntrack are kept."""
+
+    @property
+    def what(self) -> str:
+        return "purge the datapath flows of Open vSwitch"
+
+
+@dataclass(frozen=True, slots=True)
 class SetLink:
     """Bring a netdev up and set its MTU in bytes. An MTU of None is left unchanged."""
 
@@ -196,6 +205,7 @@ Action = (
     | ReleaseNetdev
     | KeepPortNumber
     | RecordHostMac
+    | PurgeFlows
 )
 
 

@@ -8,6 +8,7 @@ from dpu_agent.model.steps import (
     KeepPortNumber,
     MovePort,
     NameUplink,
+    PurgeFlows,
     RecordHostMac,
     RecreatePort,
     ReleaseNetdev,
@@ -27,10 +28,22 @@ def bridge_steps(observation: Observation, config: HostConfig) -> Iterator[Step]
     for name in held_representors(observation):
         yield Step(ReleaseNetdev(name), "It was renamed there, so Open vSwitch can neither add nor remove it.")
     yield from _host_port(observation, seen, config.bridge)
+    yield from _dead_flows(observation)
     # These records are the agent's own. A DPU that an administrator has configured is complete without them.
     if config.mode is not Mode.REPORT_ONLY:
         yield from _keep_number(seen)
         yield from _record_mac(seen)
+
+
+def _dead_flows(observation: Observation) -> Iterator[Step]:
+    """Purge the flows if some still lead to a port's earlier netdev.
+
+    A tc rule outlives its output netdev, and then drops packets (Linux, net/sched/act_mirred.c, `mirred_device_event`).
+    Open vSwitch compares only port numbers (ofproto/ofproto-dpif-upcall.c, `revalidate_ukey__`). So if the port is back
+    under its number before the next revalidation, the rule stays, and the dropped packets keep it from expiring.
+    """
+    if observation.dead_flows:
+        yield Step(PurgeFlows(), "Offloaded flows send packets to a network interface that no longer exists.")
 
 
 def _keep_number(seen: BridgeState) -> Iterator[Step]:

@@ -16,6 +16,7 @@ from dpu_agent.model.steps import (
     KeepPortNumber,
     MovePort,
     NameUplink,
+    PurgeFlows,
     RecordHostMac,
     RecreatePort,
     ReleaseNetdev,
@@ -159,6 +160,9 @@ class _Face:
 
     def release(self, netdev):
         self._part.act(ReleaseNetdev(netdev))
+
+    def purge(self):
+        self._part.act(PurgeFlows())
 
     def install_rules(self):
         self._part.act(InstallRules())

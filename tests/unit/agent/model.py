@@ -19,6 +19,7 @@ from dpu_agent.model.steps import (
     KeepPortNumber,
     MovePort,
     NameUplink,
+    PurgeFlows,
     RecordHostMac,
     RecreatePort,
     ReleaseNetdev,
@@ -89,6 +90,8 @@ def _after(world, step):
         case NameUplink(bridge, uplink):
             _need(uplink in {one.name for one in worlds.ports_of(world, bridge)}, f"{uplink} is not there")
             return worlds.with_bridge(world, bridge, uplink=uplink)
+        case PurgeFlows():
+            return replace(world, dead_flows=0)
         case ReleaseNetdev(name):
             if name not in _interfaces(world):
                 return worlds.with_netdev(world, name, upper=())

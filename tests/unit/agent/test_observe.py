@@ -192,6 +192,9 @@ class Datapath(Part):
         if "ping" in self.failing:
             raise self.failing["ping"]
 
+    def dead_flows(self, _ports):
+        return 0
+
     def flows(self, uplink):
         self.record(f"flows {uplink}")
         return Flows(7, 2)
@@ -496,3 +499,19 @@ def test_unresponsive_vswitchd_is_recorded_except_at_boot():
     scene.datapath.failing["ping"] = wrong("It is frozen.")
     assert scene.observe() == dataclasses.replace(WHOLE, unseen=(Unseen("vswitchd", "It is frozen.", "Wait."),))
     assert scene.observe(at_boot=True).unseen == ()
+
+
+def test_dead_flows_are_counted_for_the_cards_open_ports(monkeypatch):
+    scene, calls = Scene(), []
+    numbers = {"bond0": 1, "c1pf0vf0": 2, "c1pf0vf1": -1, "veth0": 3}
+    ports = tuple(OvsPort(name, (Interface(name, "", number),)) for name, number in numbers.items())
+    vfs = [Netdev(f"c1pf0vf{number}", 10 + number, function=PF0) for number in range(3)]
+    monkeypatch.setattr(scene.sysfs, "netdevs", lambda: (Netdev("bond0", 4, kind="bond"), Netdev("veth0", 5), *vfs))
+    monkeypatch.setattr(scene.datapath, "dead_flows", lambda ports: calls.append(ports) or 2)
+    monkeypatch.setattr(scene.ovsdb, "read", lambda: Ovs((Bridge("br-int", ports=ports),)))
+    assert scene.observe().dead_flows == 0, "without offload"
+    monkeypatch.setattr(scene.ovsdb, "read", lambda: Ovs((Bridge("br-int", ports=ports),), hw_offload="true"))
+    assert (scene.observe().dead_flows, scene.observe(at_boot=True).dead_flows) == (2, 0)
+    scene.datapath.failing["ping"] = wrong("It is frozen.")
+    assert scene.observe().dead_flows is None
+    assert calls == [{"bond0": 4, "c1pf0vf0": 10}]

@@ -6,7 +6,8 @@ import pytest
 
 from dpu_agent.loop.retries import Retries, Timing
 from dpu_agent.model.decision import Blocks, DpuPlan, DpuProblem, Failure
-from dpu_agent.model.steps import AddPort, SetSwitchdev, Step
+from dpu_agent.model.observation import Observation
+from dpu_agent.model.steps import AddPort, PurgeFlows, SetSwitchdev, Step
 from dpu_shared.node_report import State
 from tests.unit.agent import worlds as w
 
@@ -151,3 +152,12 @@ def test_next_due_is_the_earliest_retry():
     memory.failed(failed(PORT, terminal=True), 10.0)
     assert memory.next_due(both) == 11.0
     assert memory.next_due(DpuPlan(None, steps=(PORT,))) == 610.0
+
+
+def test_failing_purge_soon_becomes_rare():
+    retries, step, tried = Retries(lambda: 0.0), Step(PurgeFlows(), ""), []
+    for now in range(700):
+        if retries.due([step], now, Observation(dead_flows=now + 1)):
+            retries.failed(Failure(step, "It had no effect.", ""), now)
+            tried.append(now)
+    assert tried == [0, 1, 2, 602]

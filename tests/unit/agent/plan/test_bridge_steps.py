@@ -1,9 +1,11 @@
 """The host's port stays what ovnkube saw at its start, or the change is recorded for its pod."""
 
+from dataclasses import replace
+
 import pytest
 
 from dpu_agent.model.observation import HOST_OFPORT
-from dpu_agent.model.steps import KeepPortNumber, RecordHostMac
+from dpu_agent.model.steps import KeepPortNumber, PurgeFlows, RecordHostMac
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode
@@ -76,3 +78,14 @@ def test_unknown_mac_address_keeps_the_record():
 
 def test_report_only_needs_no_records():
     assert verdict(plan(w.configured(upgraded(), mode=Mode.REPORT_ONLY))).as_configured
+
+
+def test_dead_flows_are_purged_before_the_dpu_is_ready():
+    world = replace(w.healthy(), dead_flows=1)
+    assert w.actions(plan(world)) == [PurgeFlows()]
+    assert not verdict(plan(world)).ready
+    assert converged(world) == w.healthy()
+
+
+def test_unread_flows_are_not_purged():
+    assert not plan(replace(w.healthy(), dead_flows=None)).steps
