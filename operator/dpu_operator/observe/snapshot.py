@@ -194,18 +194,26 @@ async def _dry_run_error(cluster: Cluster, config: Obj) -> str | None:
     return ""
 
 
-async def tenant_cluster(cluster: Cluster, *, namespace: str, card_macs: bool, at_once: int = AT_ONCE) -> TenantCluster:
+async def tenant_cluster(
+    cluster: Cluster,
+    *,
+    namespace: str,
+    card_macs: bool,
+    keys: Sequence[TenantKey] = tuple(TenantKey),
+    at_once: int = AT_ONCE,
+) -> TenantCluster:
     """Read the tenant's objects, as far as its kubeconfig permits.
 
     Args:
         cluster: its API server.
         namespace: its OVN-Kubernetes namespace.
         card_macs: whether DPUs are matched to hosts by the MAC addresses of their cards.
+        keys: the objects to read besides the nodes.
         at_once: how many requests to send at a time. Each needs its own connection.
 
     """
     nodes, cards = Ref(NODE, None, ""), Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
-    requested = [*(key.ref(namespace) for key in TenantKey), nodes, *([cards] if card_macs else [])]
+    requested = [*(key.ref(namespace) for key in keys), nodes, *([cards] if card_macs else [])]
     source, credential = await _list_all(cluster, *requested, at_once=at_once), Credential(seen=Visibility.PRESENT)
     source[nodes], source[cards] = source[nodes].reduced(tenant_node), source[cards].reduced(card_state)
     return clusters.tenant_cluster(source, namespace=namespace, credential=credential, link=TenantLink(LinkState.UP))

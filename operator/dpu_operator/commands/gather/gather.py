@@ -29,7 +29,7 @@ from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.leader import PLACE, Process
 from dpu_operator.kube.output import OutputLimits
 from dpu_operator.kube.user_errors import user_errors
-from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
+from dpu_operator.model.clusters import Seen, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.health import Health
 from dpu_operator.model.kinds import EVENT, NODE, POD, SECRET, Obj
@@ -113,7 +113,7 @@ async def _read(cluster: Cluster, tenant: str) -> _Known:
     console.warn("reading the infra cluster")
     missing = []
     try:
-        both: Sequence[fleet_reader.Both] = await fleet_reader.observe(cluster, tenant=tenant)
+        both: Sequence[fleet_reader.Both] = await fleet_reader.observe(cluster, tenant=tenant, keys=tuple(TenantKey))
     except ApiError as error:  # other resources may still be readable
         both = ()
         missing.append(Missing(f"infra: the health of the DPUs: {error}."))

@@ -35,18 +35,33 @@ from dpu_shared.errors import UserError
 
 TENANT_TIMEOUT = 5.0
 """Seconds for each request to a tenant. It is short, because an unreachable tenant delays the output."""
+HEALTH_KEYS = (
+    TenantKey.CLUSTER_VERSION,
+    TenantKey.OPERATOR_NETWORK,
+    TenantKey.OVNKUBE_CONFIG,
+    TenantKey.NODE_DAEMON_SET,
+    TenantKey.DPU_HOST_DAEMON_SET,
+    TenantKey.MASTER_DAEMON_SET,
+    TenantKey.DB_SERVICE,
+)
+"""The tenant objects on which the health records depend. The others matter only for what the operator renders."""
 
 Both = tuple[InfraCluster, TenantCluster]
 
 
 async def observe(
-    cluster: Cluster, *, tenant: str = "", progress: Callable[[Sequence[str]], None] = lambda _: None
+    cluster: Cluster,
+    *,
+    tenant: str = "",
+    keys: Sequence[TenantKey] = HEALTH_KEYS,
+    progress: Callable[[Sequence[str]], None] = lambda _: None,
 ) -> list[Both]:
     """Return a snapshot of both clusters for each OVNKubeConfig, by name. An unreachable tenant is part of the result.
 
     Args:
         cluster: the infra API server.
         tenant: selects the resources of one namespace, or one resource as `<namespace>/<name>`.
+        keys: the objects to read in each tenant.
         progress: called with the resources that are still being read.
 
     Raises:
@@ -73,7 +88,7 @@ async def observe(
     async def both(config: Obj) -> Both:
         async with slots:
             infra = await _infra(cluster, shared, config, now, at_once=at_once)
-            found = await _tenant(cluster, infra, at_once=at_once)
+            found = await _tenant(cluster, infra, keys, at_once=at_once)
         pending.remove(infra.owner)
         progress(pending)
         return infra, found
@@ -90,7 +105,7 @@ async def _infra(cluster: Cluster, shared: Source, config: Obj, now: dt.datetime
     return dataclasses.replace(infra, revisions=revisions.objects)
 
 
-async def _tenant(cluster: Cluster, infra: InfraCluster, *, at_once: int) -> TenantCluster:
+async def _tenant(cluster: Cluster, infra: InfraCluster, keys: Sequence[TenantKey], *, at_once: int) -> TenantCluster:
     """Read a resource's tenant with the operator's kubeconfig."""
     space, name = infra.namespace, infra.spec["kubeConfigFile"]
     reading = credentials.read(await seen(cluster, Ref(SECRET, space, name)), name=name, namespace=space)
@@ -101,7 +116,9 @@ async def _tenant(cluster: Cluster, infra: InfraCluster, *, at_once: int) -> Ten
     by_mac = any(map(mac_addresses.reported, pool_state.members(infra.pool.object, infra.nodes)))
     try:
         async with Cluster(access, request_timeout=TENANT_TIMEOUT, connect_timeout=TENANT_TIMEOUT) as client:
-            tenant = await snapshot.tenant_cluster(client, namespace=namespace, card_macs=by_mac, at_once=at_once)
+            tenant = await snapshot.tenant_cluster(
+                client, namespace=namespace, card_macs=by_mac, keys=keys, at_once=at_once
+            )
             if tenant.nodes_visibility is not Visibility.PRESENT:
                 return _unread(f"{access.host}: the operator's account may not list nodes.")
             # If the Secret leads to another cluster, its hosts may have the same names.

@@ -3,6 +3,7 @@
 import dataclasses
 import datetime as dt
 
+from dpu_operator.commands.status.fleet_reader import HEALTH_KEYS
 from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.model.clusters import DrainPermissions, TenantKey, Visibility
 from dpu_operator.model.fields import is_ready
@@ -154,6 +155,7 @@ def drained(seen):
 
 def command_view(infra, tenant):
     """Commands do not read the hosts' pods, and do not know the results of the operator's requests."""
+    tenant = dataclasses.replace(tenant, objects={key: tenant.seen(key) for key in HEALTH_KEYS})
     return observe(
         dataclasses.replace(infra, operator_running=True),
         dataclasses.replace(tenant, host_pods={}, workloads={}, refusals={}, drain_permissions=DrainPermissions()),
