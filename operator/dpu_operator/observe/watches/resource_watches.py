@@ -228,6 +228,8 @@ class ResourceWatches:
             # Objects from a different tenant namespace must not be carried over.
             self._before = self.tenant_cluster() if same_namespace else UNSEEN_TENANT
             self.tenant = None
+            self._drain_permissions.want(None, None)  # these two use its client
+            self._taint_permission.want(None, None)
             await tenant.close()
         self._start_tenant(reading.access)
 
