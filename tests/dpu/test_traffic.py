@@ -1,7 +1,7 @@
 """The fault matrix: whatever changes on a DPU, the host's and a pod's packets pass again within a minute.
 
 The agent, the rendered pod with its scripts and probes, OVN and Open vSwitch's kernel datapath are real. ovnkube is a
-stand-in, unless DPU_OVNKUBE names a real one; see docs/development.md. With `-s`, each row prints its times.
+stand-in, unless DPU_OVNKUBE names a real one; see docs/testing.md. With `-s`, each row prints its times.
 """
 
 import contextlib

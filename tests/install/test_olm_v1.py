@@ -1,6 +1,6 @@
 """Follow olm-v1.md with the real OLM v1, which pulls the catalog and the bundle from a registry.
 
-DPU_OLM_V1 names a folder with its two programs and its manifest; see docs/development.md.
+DPU_OLM_V1 names a folder with its two programs and its manifest; see docs/testing.md.
 """
 
 import os

@@ -2,7 +2,7 @@
 
 Every machine runs a real ovnkube with real OVN, and the tenant has the real identity webhook. The DPU runs the pod
 that the real operator renders, and `dpu-operator hosts` moves the host.
-DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/development.md.
+DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/testing.md.
 """
 
 import os

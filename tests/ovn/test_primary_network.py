@@ -1,6 +1,6 @@
 """A primary user-defined network on a host, with a real ovnkube from 4.23 on.
 
-DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/development.md.
+DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/testing.md.
 """
 
 import json

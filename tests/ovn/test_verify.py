@@ -1,6 +1,6 @@
 """`dpu-operator verify` beside a real ovnkube: it passes after a hand-over, and names each silent failure.
 
-DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/development.md.
+DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/testing.md.
 """
 
 import json

@@ -603,7 +603,7 @@ spec:
                         result:
                           type: string
                           maxLength: 63
-                          description: result is failed or warning.
+                          description: result is one of failed and warning.
                         message:
                           type: string
                           maxLength: 4096
