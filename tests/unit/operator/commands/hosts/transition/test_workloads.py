@@ -110,7 +110,7 @@ def tight_fit(world):
 FAILED, WARNING = "failed", "warning"
 HOST_PATH = [{"name": "data", "hostPath": {"path": "/var/data"}}]
 FINDINGS = {
-    "node selector": (lambda w: deploy(w, nodeSelector=HERE), FAILED, "workload shop/deployment/web` prepares"),
+    "node selector": (lambda w: deploy(w, nodeSelector=HERE), FAILED, "workload shop/deployment/web --tenant"),
     "nodeName": (lambda w: deploy(w, nodeName=HOST), FAILED, "Remove the nodeName"),
     "local volume": (local_volume, FAILED, "shop/statefulset/db (pod shop/db) would have no node to run on"),
     "static pod": (static_pod, FAILED, "Give this static pod the host's network"),
@@ -257,7 +257,10 @@ def test_take_back_needs_another_served_host(world, command):
     command.confirmed("hand-over", *HOSTS[:2], code=0)
     deploy(world, **prepared())
     assert findings(command, "take-back") == []
-    assert "workload shop/deployment/web --undo`" in command.confirmed("take-back", "--all", code=3).err
+    assert (
+        "workload shop/deployment/web --undo --tenant-kubeconfig ADMIN`"
+        in command.confirmed("take-back", "--all", code=3).err
+    )
 
 
 @pytest.mark.exhaustive
