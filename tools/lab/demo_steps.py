@@ -114,7 +114,8 @@ def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks, **spec: Any) ->
     hooks.installed(lab, steps)
     stage.process.start()
     resource = config(SPACE, **hooks.config, **spec)
-    (lab.folder / CONFIG_FILE).write_text(yaml.safe_dump(resource, sort_keys=False, default_flow_style=None))
+    style = None if spec else False  # compact for the demo's output; otherwise so that a user can append fields
+    (lab.folder / CONFIG_FILE).write_text(yaml.safe_dump(resource, sort_keys=False, default_flow_style=style))
     shutil.copy(lab.tenant.admin_kubeconfig, lab.folder / TENANT_KUBECONFIG)
     steps.say("dpu-operator runs in infra under its own least-privilege account, and has the tenant's kubeconfigs")
 
