@@ -4,7 +4,7 @@ Tests use `agent_archive()`, which returns a file that `skopeo copy`, `podman lo
 """
 
 import os
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -12,6 +12,7 @@ from pathlib import Path
 from tools.images import debian, recipe
 from tools.images.recipe import AGENT, OPERATOR, Recipe
 from tools.programs import artifacts, directories
+from tools.programs.errors import LabError
 from tools.virtual_dpu.image.keys import digest, of_files
 
 _STORAGE = """\
@@ -164,7 +165,8 @@ def _build(which: Recipe, target: Path) -> None:
         _write(place, image, target)
         old = sorted(place.folder.glob(f"{which.program}-*.tar"), key=lambda file: file.stat().st_mtime)[:-_KEPT]
         for file in old:
-            place.run("removing an old image", tool, "rmi", f"{name}:{file.stem.removeprefix(f'{which.program}-')}")
+            with suppress(LabError):  # it may be gone already, which must not block every later build
+                place.run("removing an old image", tool, "rmi", f"{name}:{file.stem.removeprefix(f'{which.program}-')}")
             file.with_name(f"second-{file.name}").unlink(missing_ok=True)
             file.unlink()
         place.clean()
