@@ -129,7 +129,9 @@ def offload_line(flows: Flows, *, enabled: bool) -> CheckLine:
     if not enabled:
         return CheckLine(Check.OFFLOAD, CheckResult.SKIPPED, "spec.hostConfig.hardwareOffload is Disabled.")
     if flows.problem or not flows.total:
-        return CheckLine(Check.OFFLOAD, CheckResult.UNKNOWN, flows.problem or "The DPU has no flows of the pod.")
+        problem = flows.problem or "The DPU has no flows of the pod."
+        advice = "This is not a failure. To check offload, run `dpu-agent status` on the DPU during traffic."
+        return CheckLine(Check.OFFLOAD, CheckResult.UNKNOWN, f"{problem} {advice}")
     count = f"The DPU has offloaded {flows.offloaded} of the pod's {counted(flows.total, 'flow')}."
     if flows.offloaded:
         return CheckLine(Check.OFFLOAD, CheckResult.OK, count)

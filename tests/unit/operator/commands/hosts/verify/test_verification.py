@@ -114,7 +114,9 @@ def test_working_tunnel_points_to_a_stale_chassis():
     ],
 )
 def test_offload_never_fails_a_host(flows, enabled, outcome):
-    assert offload_line(flows, enabled=enabled).result == outcome
+    line = offload_line(flows, enabled=enabled)
+    assert line.result == outcome
+    assert ("`dpu-agent status`" in line.message) == (outcome in ("warning", "unknown"))
 
 
 class Tenant:
