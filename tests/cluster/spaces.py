@@ -5,6 +5,7 @@ Such a resource is healthy, except that OvnKubeReady and MachineConfigApplied ar
 
 import contextlib
 
+from dpu_operator.model.clusters import RECONCILING, STALLED
 from tests.cluster import health
 from tools.lab.cluster import audit, mco
 from tools.lab.cluster.client import name_of
@@ -80,7 +81,10 @@ def events_recorded(stage, space, name="cluster"):
     about = f"involvedObject.uid={item['metadata']['uid']}"
     events = stage.lab.infra.admin.list("v1/Event", space, fields=about)
     recorded = {(each["reason"], each["message"].partition(":")[0]) for each in events}
-    conditions = item.get("status", {}).get("conditions", [])
+    # These two only repeat another condition, so they have no Events.
+    conditions = [
+        each for each in item.get("status", {}).get("conditions", []) if each["type"] not in (STALLED, RECONCILING)
+    ]
     return all((each["reason"], f"{each['type']}={each['status']}") in recorded for each in conditions)
 
 
