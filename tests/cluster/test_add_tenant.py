@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from dpu_operator import cli
+from dpu_operator.commands.tenant_rbac.identity_policy import SHUT_OUT
 from dpu_operator.kube.client import Cluster, Unreachable
 from tests.cluster import health
 from tests.cluster.spaces import is_observed
@@ -37,6 +38,7 @@ def bare(idle):
     idle.wait(lambda: idle.lab.infra.admin.find(CONFIG, "cluster", SPACE) is None, "the resource to be deleted")
     idle.lab.infra.admin.delete("v1/Namespace", SPACE)
     idle.lab.credentials.install()
+    idle.lab.tenant.admin.patch(*ROLE, {"metadata": {"annotations": {SHUT_OUT: None}}})
     idle.kubeconfigs()
 
 
