@@ -1,8 +1,9 @@
 """`make release-check`: run everything that a release needs, in parts.
 
-Each result is saved with the hash of the committed files. Another run on the same files repeats only the parts that
-have not passed. A commit that only edits test modules repeats the parts that use them, and any other commit starts
-again. No test gets a second try within a run. Each part has its own files, so runs with different parts can overlap.
+Each result is saved with the hash of the committed files. Another run repeats only the test modules that have not
+passed, or that use an edited test module. Any other commit starts again. No test gets a second try within a run, and
+the report names each module that failed and later passed unchanged. Each part has its own files, so runs with different
+parts can overlap.
 """
 
 import argparse
@@ -14,10 +15,12 @@ import shutil
 import subprocess
 import sys
 import time
-from collections import Counter
-from dataclasses import dataclass
+from collections import Counter, defaultdict
+from dataclasses import dataclass, replace
 from pathlib import Path
 from xml.etree import ElementTree as ET
+
+import pytest
 
 from tests import rbac_audit, run
 from tests.run import BY_FILE, CORES, Phase
@@ -70,7 +73,7 @@ def main():
         return 1
     os.environ["LONG_TESTS"] = "1"
     folder = _folder_for_results()
-    files = {part.phase.name: folder / f"{part.phase.name}-{_hash(_test_modules(part))}.json" for part in PARTS}
+    files = {part.phase.name: folder / f"{part.phase.name}-{_hash(_module_hashes(part))}.json" for part in PARTS}
     try:
         for part in PARTS:
             name = part.phase.name
@@ -92,16 +95,28 @@ def _folder_for_results():
     return folder
 
 
-def _test_modules(part):
-    """Return the test modules that a part runs, and those that these or any other Python file may import."""
-    modules = {path: content for path, content in _committed().items() if path.endswith(".py")}
-    own = tuple(part.phase.tests.split())
-    reached = [path for path in modules if part.reads_every_test or not _is_test(path) or path.startswith(own)]
-    for importer in reached:  # the list grows
-        imports = re.findall(r"^ *(?:from|import) tests\b(?:.*\([^)]*|.*)", Path(importer).read_text(), re.MULTILINE)
-        names = re.findall(r"\btest_\w+", " ".join(imports))
-        reached += [path for path in modules if names and Path(path).stem in names and path not in reached]
-    return {path: modules[path] for path in sorted(reached) if _is_test(path)}
+def _module_hashes(part):
+    """Return a hash for each of a part's test modules. It covers the test modules that it or any helper may import."""
+    files = {path: content for path, content in _committed().items() if path.endswith(".py")}
+    modules = [path for path in files if _is_test(path)]
+    if part.reads_every_test:
+        return dict.fromkeys(modules, _hash(files))
+    imported = {path: _imported(path, modules) for path in files}
+    by_helpers = [module for path in files if not _is_test(path) for module in imported[path]]
+
+    def hash_of(module):
+        reached = [module, *by_helpers]
+        for importer in reached:  # the list grows
+            reached += [path for path in imported[importer] if path not in reached]
+        return _hash([files[path] for path in reached])
+
+    return {path: hash_of(path) for path in modules if path.startswith(tuple(part.phase.tests.split()))}
+
+
+def _imported(importer, modules):
+    imports = re.findall(r"^ *(?:from|import) tests\b(?:.*\([^)]*|.*)", Path(importer).read_text(), re.MULTILINE)
+    names = tuple(f"/{name}.py" for name in re.findall(r"\btest_\w+", " ".join(imports)))
+    return [path for path in modules if path.endswith(names)]
 
 
 def _is_test(path):
@@ -127,26 +142,57 @@ def _run(part, files):
         return {"result": "skipped", "notes": [f"{part.variable} is not set"]}
     if missing := [name for name in part.after if _saved(files[name])["result"] != "passed"]:
         return {"result": "not run", "notes": [f"it needs the part {name}" for name in missing]}
-    report, began, result = files[part.phase.name].with_suffix(".xml"), time.monotonic(), "passed"
+    history = History(files[part.phase.name].with_name(f"{part.phase.name}.json"), _module_hashes(part))
+    report, began, code = history.file.with_suffix(".xml"), time.monotonic(), pytest.ExitCode.OK
     report.unlink(missing_ok=True)
+    passed = "".join(f" --deselect={module}::" for module in history.passed())
     try:
-        run.run_phase(part.phase, again=False, report=report)
-    except run.Failed:
-        result = "failed"
-    notes = [f"{(time.monotonic() - began) / 60:.0f} min", *(_counts(report) if report.exists() else ())]
-    return {"result": result, "notes": notes}
+        run.run_phase(replace(part.phase, tests=part.phase.tests + passed), again=False, report=report)
+    except run.Failed as failure:
+        is_complete = passed and failure.pytest_code == pytest.ExitCode.NO_TESTS_COLLECTED
+        code = pytest.ExitCode.OK if is_complete else failure.pytest_code
+    # With any other code, pytest may have stopped within a module.
+    if report.exists() and code in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED):
+        history.record(report)
+    notes = [f"{(time.monotonic() - began) / 60:.0f} min", *history.notes()]
+    return {"result": "passed" if code == pytest.ExitCode.OK else "failed", "notes": notes}
 
 
-def _counts(report: Path):
-    """Yield the numbers of tests that passed and failed, and of those skipped for each reason."""
-    outcomes = Counter()
-    for case in ET.parse(report).iter("testcase"):
-        skipped = case.find("skipped")
-        if case.find("failure") is not None or case.find("error") is not None:
-            outcomes["failed"] += 1
-        else:
-            outcomes["passed" if skipped is None else f"skipped ({skipped.get('message')})"] += 1
-    yield from (f"{number} {outcome}" for outcome, number in sorted(outcomes.items()))
+class History:
+    """The outcomes of each run of a part's test modules, since the module's hash last changed."""
+
+    def __init__(self, file, hashes):
+        self.file = file
+        self._saved = json.loads(file.read_text()) if file.exists() else {}
+        self._runs = {module: self._saved.setdefault(f"{module} {digest}", []) for module, digest in hashes.items()}
+
+    def passed(self):
+        return [module for module, runs in self._runs.items() if runs and "failed" not in runs[-1]]
+
+    def record(self, report):
+        outcomes = defaultdict(Counter)
+        for case in ET.parse(report).iter("testcase"):
+            # If a module can't be collected, its case has no class, and the module is the name.
+            dotted = re.match(r".*?\btest_\w+", case.get("classname") or case.get("name"))
+            outcomes[f"{dotted[0].replace('.', '/')}.py" if dotted else ""][_outcome(case)] += 1
+        for module in outcomes.keys() & self._runs.keys():
+            self._runs[module].append(outcomes[module])
+        self.file.write_text(json.dumps(self._saved))
+
+    def notes(self):
+        """Yield the number of tests with each outcome, and the modules that needed more than one run."""
+        total = sum((Counter(runs[-1]) for runs in self._runs.values() if runs), Counter())
+        yield from (f"{number} {outcome}" for outcome, number in sorted(total.items()))
+        for module in self.passed():
+            if any("failed" in outcomes for outcomes in self._runs[module]):
+                yield f"UNSTEADY: {module}"
+
+
+def _outcome(case):
+    if case.find("failure") is not None or case.find("error") is not None:
+        return "failed"
+    skipped = case.find("skipped")
+    return "passed" if skipped is None else f"skipped ({skipped.get('message')})"
 
 
 def _report(files):

@@ -88,7 +88,10 @@ PHASES = {
 
 
 class Failed(Exception):  # noqa: N818 - control flow; the error has already been printed
-    """A phase has failed."""
+    """A phase has failed. `pytest_code` is the exit code of its tests, unless one of its commands has failed."""
+
+    def __init__(self, pytest_code=None):
+        self.pytest_code = pytest_code
 
 
 def main():
@@ -127,12 +130,12 @@ def run_phase(phase, *, again, report=REPORT):
     for command in phase.before:
         _call(command)
     failures = {}
-    if phase.tests and _pytest(phase.tests, report):
-        failures = _failures(report)
+    if phase.tests and (code := _pytest(phase.tests, report)):
+        failures = _failures(report) if again else {}
         files = sorted({name.partition("::")[0] for name in failures})
         options = shlex.join(word for word in shlex.split(phase.tests) if not word.startswith("tests/"))
-        if not (again and files) or _pytest(f"{options} {' '.join(files)}", report):
-            raise Failed
+        if not files or _pytest(f"{options} {' '.join(files)}", report):
+            raise Failed(code)
     for command in phase.after:
         _call(command)
     return [f"{name}: {why}" for name, why in failures.items()]

@@ -19,6 +19,11 @@ def test_long_tests_are_on():
 def test_needs_a_card():
     pytest.skip("no card")
 """
+SOME = Part(Phase("some", tests="tests/"))
+
+
+def module(body):
+    return f"import os\ndef test_first(): {body}\n"
 
 
 def commit(name, text=""):
@@ -35,7 +40,9 @@ def check(tmp_path, monkeypatch, capfd):
     monkeypatch.chdir(tmp_path)
     subprocess.run(["git", "init", "--quiet"], check=True)
     commit(".gitignore", "*")
+    commit("pytest.ini", "[pytest]")
     monkeypatch.setenv("LONG_TESTS", "")
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")  # they take longer to load than these tests to run
     monkeypatch.setattr(rbac_audit, "SAVED_REQUESTS", tmp_path / "requests")
 
     def run(*parts, only=()):
@@ -125,10 +132,39 @@ def test_overlapping_runs_keep_both_results(check, monkeypatch):
 
 
 def test_skipped_tests_are_reported_with_their_reason(check):
-    Path("pytest.ini").write_text("[pytest]")
-    Path("test_some.py").write_text(TESTS)
-    _, report = check(Part(Phase("some", tests="test_some.py")))
-    assert report["some"].endswith("1 passed, 1 skipped (no card)")
+    commit("tests/test_some.py", TESTS)
+    assert check(SOME)[1]["some"].endswith("1 passed, 1 skipped (no card)")
+
+
+def test_only_failed_or_edited_modules_run_again(check):
+    commit("tests/test_once.py", module("os.mkdir('once')"))
+    commit("tests/test_wrong.py", module("assert False"))
+    assert check(SOME)[0] == 1
+    commit("tests/test_wrong.py", module("pass"))
+    code, report = check(SOME)
+    assert (code, report["some"].endswith("2 passed")) == (0, True)
+    commit("tests/test_once.py", module("os.mkdir('once')  # edited"))
+    assert check(SOME)[1]["some"].endswith("1 failed, 1 passed")
+
+
+def test_module_that_passes_unchanged_after_a_failure_is_named(check):
+    commit("tests/test_race.py", module("os.stat('luck')"))
+    assert check(SOME)[0] == 1
+    Path("luck").touch()
+    assert check(SOME)[1]["some"].endswith("1 passed, UNSTEADY: tests/test_race.py")
+
+
+def test_module_that_was_cut_off_has_not_passed(check):
+    commit("tests/test_cut.py", module("pass") + "def test_last(): raise KeyboardInterrupt")
+    assert [check(SOME)[0], check(SOME)[0]] == [1, 1]
+
+
+def test_edit_that_leaves_no_test_to_run_passes(check):
+    commit("tests/test_once.py", module("os.mkdir('once')"))
+    commit("tests/test_empty.py")
+    assert check(SOME)[0] == 0
+    commit("tests/test_empty.py", "# edited")
+    assert check(SOME)[0] == 0
 
 
 def test_parts_cover_every_folder_of_tests():
