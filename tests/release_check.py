@@ -16,17 +16,21 @@ import subprocess
 import sys
 import time
 from collections import Counter, defaultdict
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
+from unittest import mock
 from xml.etree import ElementTree as ET
 
 import pytest
 
 from tests import rbac_audit, run
 from tests.run import BY_FILE, CORES, Phase
+from tools.programs import binaries
 
 STATE = run.RESULTS / "release-check"
 BUILD = (run.BUILD,)
+NEWEST = {binaries.OLDEST_KUBERNETES: binaries.NEWEST}
+"""Otherwise the lab's version would depend on which modules are left to run."""
 REAL_OVNKUBE = " ".join(
     f"tests/ovn/test_{name}.py"
     for name in ("path", "verify", "primary_network", "certificates", "other_card", "ovnkube")
@@ -42,21 +46,27 @@ class Part:
     variable: str = ""
     after: tuple[str, ...] = ()
     reads_every_test: bool = False
+    uses: str = ""
+    """A variable that changes what some of its tests do, so that results without it do not count."""
+    environment: dict[str, str] = field(default_factory=dict)
 
 
 PARTS = (
     Part(Phase("lint", before=("make --no-print-directory lint",)), reads_every_test=True),
     Part(Phase("unit", tests=f"-n {CORES + 1} tests/unit tests/wire"), reads_every_test=True),
     Part(Phase("properties", tests=f"-n {CORES + 1} -m hypothesis --hypothesis-profile=many tests/unit tests/wire")),
-    Part(Phase("cluster", before=BUILD, tests=f"-n 4 {BY_FILE} tests/cluster")),
-    Part(Phase("install", before=BUILD, tests=f"-n 4 {BY_FILE} tests/install tests/lab")),
+    Part(Phase("cluster", before=BUILD, tests=f"-n 4 {BY_FILE} tests/cluster"), environment=NEWEST),
+    Part(Phase("install", before=BUILD, tests=f"-n 4 {BY_FILE} tests/install tests/lab"), uses="DPU_OLM_V1"),
     Part(
         Phase("permissions", after=("python -m tests.rbac_audit",)), after=("cluster", "install"), reads_every_test=True
     ),
     Part(Phase("ovn", tests=f"-n {4 * CORES} {WITHOUT_THEM} tests/ovn tests/boot")),
     Part(Phase("ovnkube", before=BUILD, tests=REAL_OVNKUBE), variable="DPU_OVNKUBE"),
     Part(Phase("images", before=BUILD, tests=f"-n {CORES + 1} {BY_FILE} tests/nodes tests/images tests/browser")),
-    Part(Phase("dpu", before=("python -m tools.virtual_dpu build",), tests=f"-n {min(CORES, 4)} {BY_FILE} tests/dpu")),
+    Part(
+        Phase("dpu", before=("python -m tools.virtual_dpu build",), tests=f"-n {min(CORES, 4)} {BY_FILE} tests/dpu"),
+        uses="DPU_OVNKUBE",
+    ),
 )
 
 
@@ -72,17 +82,18 @@ def main():
         print("error: There are uncommitted changes. Commit them, so that the check is of a commit.", file=sys.stderr)
         return 1
     os.environ["LONG_TESTS"] = "1"
-    folder = _folder_for_results()
+    os.environ.pop("PYTEST_ADDOPTS", None)  # it could leave tests out
+    commit, folder = _describe(), _folder_for_results()
     files = {part.phase.name: folder / f"{part.phase.name}-{_hash(_module_hashes(part))}.json" for part in PARTS}
     try:
         for part in PARTS:
             name = part.phase.name
             if name in selected and _saved(files[name])["result"] != "passed":
-                files[name].write_text(json.dumps(_run(part, files)))
+                files[name].write_text(json.dumps(_run(part, files, commit)))
     except KeyboardInterrupt:
         return 130
     finally:
-        print("\n".join(["", f"Release check of {_git('rev-parse', '--short', 'HEAD')}:", *_report(files)]))
+        print("\n".join(["", f"Release check of {commit}:", *_report(files)]))
     return int(any(_saved(file)["result"] not in ("passed", "skipped") for file in files.values()))
 
 
@@ -108,7 +119,7 @@ def _module_hashes(part):
         reached = [module, *by_helpers]
         for importer in reached:  # the list grows
             reached += [path for path in imported[importer] if path not in reached]
-        return _hash([files[path] for path in reached])
+        return _hash([bool(os.environ.get(part.uses)), *(files[path] for path in reached)])
 
     return {path: hash_of(path) for path in modules if path.startswith(tuple(part.phase.tests.split()))}
 
@@ -137,7 +148,7 @@ def _saved(file):
     return json.loads(file.read_text()) if file.exists() else {"result": "not run", "notes": []}
 
 
-def _run(part, files):
+def _run(part, files, commit):
     if part.variable and not os.environ.get(part.variable):
         return {"result": "skipped", "notes": [f"{part.variable} is not set"]}
     if missing := [name for name in part.after if _saved(files[name])["result"] != "passed"]:
@@ -147,15 +158,23 @@ def _run(part, files):
     report.unlink(missing_ok=True)
     passed = "".join(f" --deselect={module}::" for module in history.passed())
     try:
-        run.run_phase(replace(part.phase, tests=part.phase.tests + passed), again=False, report=report)
+        with mock.patch.dict(os.environ, part.environment):
+            run.run_phase(replace(part.phase, tests=part.phase.tests + passed), again=False, report=report)
     except run.Failed as failure:
         is_complete = passed and failure.pytest_code == pytest.ExitCode.NO_TESTS_COLLECTED
         code = pytest.ExitCode.OK if is_complete else failure.pytest_code
-    # With any other code, pytest may have stopped within a module.
-    if report.exists() and code in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED):
+    if _describe() != commit:
+        sys.exit("error: The files changed during the check, so this part does not count. Run it in a separate clone.")
+    if _ran_to_the_end(report, code):
         history.record(report)
     notes = [f"{(time.monotonic() - began) / 60:.0f} min", *history.notes()]
     return {"result": "passed" if code == pytest.ExitCode.OK else "failed", "notes": notes}
+
+
+def _ran_to_the_end(report, code):
+    if not report.exists() or code not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED):
+        return False
+    return "crashed while running" not in report.read_text()  # xdist gives up after several crashes of workers
 
 
 class History:
@@ -199,6 +218,10 @@ def _report(files):
     for name, file in files.items():
         found = _saved(file)
         yield f"{name:<12} {found['result']:<8} {', '.join(found['notes'])}".rstrip()
+
+
+def _describe():
+    return _git("describe", "--always", "--dirty")
 
 
 def _git(*args):

@@ -49,7 +49,7 @@ def check(tmp_path, monkeypatch, capfd):
         monkeypatch.setattr(release_check, "PARTS", parts)
         monkeypatch.setattr(sys, "argv", ["release-check", *only])
         code = release_check.main()
-        lines = capfd.readouterr().out.partition("Release check of")[2].splitlines()[1:]
+        lines = capfd.readouterr().out.rpartition("Release check of")[2].splitlines()[1:]
         return code, dict(" ".join(line.split()).split(" ", 1) for line in lines)
 
     return run
@@ -105,6 +105,21 @@ def test_edited_test_repeats_the_parts_that_use_it(check, monkeypatch, edited, r
 def test_uncommitted_change_is_rejected(check):
     Path(".gitignore").write_text("*\n#")
     assert check(part("one")) == (1, {})
+
+
+def test_result_is_discarded_if_the_files_change_meanwhile(check):
+    with pytest.raises(SystemExit, match="files changed"):
+        check(part("one", "rm pytest.ini"))
+    subprocess.run(["git", "restore", "."], check=True)
+    assert check(part("one", "false"))[0] == 1
+
+
+def test_part_runs_again_with_a_real_program(check, monkeypatch):
+    commit("tests/test_real.py", module("assert 'REAL_PROGRAM' not in os.environ"))
+    some = Part(SOME.phase, uses="REAL_PROGRAM")
+    assert check(some)[0] == 0
+    monkeypatch.setenv("REAL_PROGRAM", "yes")
+    assert check(some)[0] == 1
 
 
 def test_skipped_part_runs_once_its_variable_is_set(check, monkeypatch):
