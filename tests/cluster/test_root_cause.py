@@ -120,7 +120,7 @@ FAULTS = {
     "a machine is degraded": (pool("degrade"), ("could not merge 98-other", "machine-config-daemon")),
     "the pods don't get ready": (
         lambda stage: faults.hold(stage.lab.infra.admin, "tenant-1", "ovnkube-node"),
-        ("are not ready yet",),
+        ("ovn-controller is not ready yet",),
     ),
     "a host's name is mistyped": (note(tenant_node="dpu-hots-0"), ("dpu-hots-0", "Correct the name")),
     "an agent needs a reboot": (
