@@ -9,12 +9,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from dpu_operator.hosts.verify import offload, probe_objects
+from tests.cluster.test_spec_hosts import follow_comments
 from tests.ovn.probe_pods import name_server
 from tests.ovn.real.cluster import DPU, HOST
 from tests.ovn.real.network import ip
 from tests.ovn.real.site import ON_HOST, ON_WORKER
 from tests.ovn.test_path import site
-from tools import yamlfiles
+from tools.lab.hosts import sriov_operator
 from tools.lab.stage import CONFIG
 from tools.programs import directories
 from tools.programs.waiting import eventually
@@ -137,8 +138,8 @@ def test_operator_hands_over_verifies_and_takes_back(site):
     resolver = site.worker.sandbox(ON_WORKER)
     site.host.name_server = site.worker.name_server = resolver.address
     cluster.lab.credentials.install(nodes=())
-    for item in yamlfiles.everything(directories.REPOSITORY / "examples/gitops/tenant/hosts.yaml"):
-        cluster.tenant.apply(item)
+    cluster.tenant.apply(sriov_operator.settings())
+    follow_comments(cluster.lab.tenant, directories.REPOSITORY / "examples/gitops/tenant/hosts.yaml")
     with name_server(resolver.pid, lambda name: cluster_ip(site, name)):
         roll_out(names=[HOST])
     wait_for_cleanup(site)
