@@ -71,9 +71,11 @@ class RealTenant(Cluster):
     """The tenant's API server with ovnkube's cluster manager. It writes what the host's own ovnkube would."""
 
     def __init__(self, folder, program):
+        root = Path(program).resolve().parents[2]
+        assert (root / "bin/bash").exists(), f"{root} has no bin/bash. The guest needs a complete image."
         super().__init__(folder, Ovnkube(program, folder / "image"))
         self.disk = folder / "image.ext4"
-        _write_disk(Path(program).resolve().parents[2], self.disk)
+        _write_disk(root, self.disk)
         self.start()
         conf = self.tenant.get("v1/ConfigMap", "ovnkube-config", NAMESPACE)
         tenant = worlds.at_release(worlds.example_tenant(), self.ovnkube.release)
