@@ -120,7 +120,12 @@ def bundle_of(release):
     }
 
 
-def test_operator_is_installed_upgraded_and_removed(site, registry, tmp_path):
+def has_succeeded(extension):
+    (progress,) = (each for each in extension["status"]["conditions"] if each["type"] == "Progressing")
+    return (progress["reason"], progress["observedGeneration"]) == ("Succeeded", extension["metadata"]["generation"])
+
+
+def test_operator_is_installed_upgraded_rolled_back_and_removed(site, registry, tmp_path):
     stage, admin = site.stage, site.stage.lab.infra.admin
     reader = Reader(Shell(site.helm, tmp_path), pages=("olm-v1.md",))
     manifest = reader.skip_block("kind: ClusterExtension", "it is a file").replace("REGISTRY", registry.host)
@@ -133,11 +138,25 @@ def test_operator_is_installed_upgraded_and_removed(site, registry, tmp_path):
     def running():
         return [pod["spec"]["containers"][0]["image"] for pod in admin.list("v1/Pod", RELEASE)]
 
-    earlier = Release.unpack("0.2.0", tmp_path / "earlier")
+    def extension():
+        return admin.get("olm.operatorframework.io/v1/ClusterExtension", RELEASE)
+
+    def change_to(image):
+        def generation():
+            return admin.get(health.MACHINE_CONFIG, health.OURS)["metadata"]["generation"]
+
+        before = generation()
+        for fragment in ("crdUpgradeSafety", "bundle.version", '"install":null'):
+            reader.run_block(fragment)
+        stage.wait(lambda: running() == [image] and generation() > before, "the other operator and agent", timeout=90)
+        stage.wait_condition("MachineConfigApplied", "True")
+        stage.wait(lambda: has_succeeded(extension()), "OLM to accept the result with its default checks")
+
+    earlier = Release.unpack("0.3.0", tmp_path / "earlier")
     site.node.releases[earlier.operator] = earlier.folder
     publish(bundle_of(earlier), tmp_path / "v1", f"{registry.host}/catalog:v1")
-    write_manifest("0.2.0", "v1")
-    reader.run_block("kubectl wait clusterextension")
+    write_manifest("0.3.0", "v1")
+    reader.run_block("--for=condition=Installed")
     stage.wait(lambda: running() == [earlier.operator], "the earlier release to run")
     reader.run_block("-n openshift-config")
     reader.run_block("dpu-network-operator/policies")
@@ -147,14 +166,17 @@ def test_operator_is_installed_upgraded_and_removed(site, registry, tmp_path):
     admin.create(config())
     stage.wait_condition("OvnKubeReady", "True")
     stage.wait_condition("MachineConfigApplied", "True")
-    before = admin.get(health.MACHINE_CONFIG, health.OURS)["metadata"]["generation"]
 
     publish(bundle.bundle(version("90.0.0", tmp_path)), tmp_path / "v2", f"{registry.host}/catalog:v2")
     write_manifest("90.0.0", "v2")
     reader.shell.run("kubectl apply -f extension.yaml")
-    stage.wait(lambda: running() == [OPERATOR_IMAGE], "the upgrade", timeout=90)
-    stage.wait(lambda: admin.get(health.MACHINE_CONFIG, health.OURS)["metadata"]["generation"] > before, "a new agent")
-    stage.wait_condition("MachineConfigApplied", "True")
+    stage.wait(lambda: "validating upgrade for CRD" in str(extension()["status"]), "OLM to reject the CRD")
+    assert running() == [earlier.operator]
+    change_to(OPERATOR_IMAGE)
+
+    reader.run_block("SelfCertified")
+    write_manifest("0.3.0", "v1")
+    change_to(earlier.operator)
 
     reader.run_block("kubectl delete -f extension.yaml")
     stage.wait(lambda: not running(), "the operator to be gone")
