@@ -162,7 +162,7 @@ def test_incomplete_request_is_disconnected(server, monkeypatch, opening):
 
 
 def test_clients_that_never_read_do_not_block_others(server, agent, monkeypatch):
-    monkeypatch.setattr(http_server, "_SECONDS", 1.0)
+    monkeypatch.setattr(http_server, "_SECONDS", 600.0)
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     with contextlib.ExitStack() as stack:
         for _ in range(100):
