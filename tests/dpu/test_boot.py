@@ -279,12 +279,13 @@ def test_boot_on_a_bond_is_ready_and_offloads(member):
     vm.sh("rm /etc/br-ex-uplink")
 
 
-def test_hung_eswitch_delays_boot_only_to_timeout(member):
+def test_hung_eswitch_delays_boot_only_to_timeout(member, request):
     """The kernel completes the uninterruptible request, and the late stage does the rest."""
     vm = member.vm
     limit = "/etc/systemd/system/dpu-agent-boot.service.d/limit.conf"
-    # Allow more time on a busy machine, or the unit would time out before the agent makes its request.
-    seconds = round(25 * max(1.0, slowness() / 3))
+    request.addfinalizer(lambda: vm.sh(f"rm -r $(dirname {limit}) && : >{AT_BOOT}"))
+    # The unit must not time out before the agent makes its request, even if the machine gets busy later.
+    seconds = round(60 * max(1.0, slowness() / 3))
     # Delay the start, as a slow udev would. Until then, no lock shows the late stage that the early one is pending.
     start = "ExecStart=\nExecStart=/usr/local/bin/dpu-agent apply --stage early --retry-for 3600"
     vm.write(limit, f"[Service]\nExecStartPre=/bin/sleep 10\n{start}\nTimeoutStartSec={seconds}\n")
@@ -297,8 +298,6 @@ def test_hung_eswitch_delays_boot_only_to_timeout(member):
     first_verdict = dpu.since_power_on(dpu.wait_for_log(vm, "dpu-agent", f" ({'|'.join(State)}): "))
     assert first_verdict > given_up, "the late stage had loaded long before, and waited for the early stage"
     assert dpu.sets(vm) == [1, 1]
-    vm.write(AT_BOOT, "")
-    vm.sh(f"rm -r $(dirname {limit})")
 
 
 def test_removing_machine_config_leaves_nothing(member):
