@@ -23,7 +23,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from tests import rbac_audit, run
+from tests import module_sizes, rbac_audit, run
 from tests.run import BY_FILE, CORES, Phase
 from tools.programs import binaries
 
@@ -57,15 +57,17 @@ PARTS = (
     Part(Phase("properties", tests=f"-n {CORES + 1} -m hypothesis --hypothesis-profile=many tests/unit tests/wire")),
     Part(Phase("cluster", before=BUILD, tests=f"-n 4 {BY_FILE} tests/cluster"), environment=NEWEST),
     Part(Phase("install", before=BUILD, tests=f"-n 4 {BY_FILE} tests/install tests/lab"), uses="DPU_OLM_V1"),
-    Part(
-        Phase("permissions", after=("python -m tests.rbac_audit",)), after=("cluster", "install"), reads_every_test=True
-    ),
     Part(Phase("ovn", tests=f"-n {4 * CORES} {WITHOUT_THEM} tests/ovn tests/boot")),
     Part(Phase("ovnkube", before=BUILD, tests=REAL_OVNKUBE), variable="DPU_OVNKUBE"),
     Part(Phase("images", before=BUILD, tests=f"-n {CORES + 1} {BY_FILE} tests/nodes tests/images tests/browser")),
     Part(
         Phase("dpu", before=("python -m tools.virtual_dpu build",), tests=f"-n {min(CORES, 4)} {BY_FILE} tests/dpu"),
         uses="DPU_OVNKUBE",
+    ),
+    Part(
+        Phase("permissions", after=("python -m tests.rbac_audit",)),
+        after=("cluster", "install", "images"),
+        reads_every_test=True,
     ),
 )
 
@@ -157,24 +159,20 @@ def _run(part, files, commit):
     report, began, code = history.file.with_suffix(".xml"), time.monotonic(), pytest.ExitCode.OK
     report.unlink(missing_ok=True)
     passed = "".join(f" --deselect={module}::" for module in history.passed())
+    tests = part.phase.tests and f"-p {module_sizes.__name__} {part.phase.tests}{passed}"
     try:
         with mock.patch.dict(os.environ, part.environment):
-            run.run_phase(replace(part.phase, tests=part.phase.tests + passed), again=False, report=report)
+            run.run_phase(replace(part.phase, tests=tests), again=False, report=report)
     except run.Failed as failure:
         is_complete = passed and failure.pytest_code == pytest.ExitCode.NO_TESTS_COLLECTED
         code = pytest.ExitCode.OK if is_complete else failure.pytest_code
-    if _describe() != commit:
-        sys.exit("error: The files changed during the check, so this part does not count. Run it in a separate clone.")
-    if _ran_to_the_end(report, code):
-        history.record(report)
+    finally:  # also after Ctrl-C, because a part can take hours
+        if _describe() != commit:
+            sys.exit("error: The files changed during the check, so this part does not count. Use a separate clone.")
+        if report.exists():
+            history.record(report)
     notes = [f"{(time.monotonic() - began) / 60:.0f} min", *history.notes()]
     return {"result": "passed" if code == pytest.ExitCode.OK else "failed", "notes": notes}
-
-
-def _ran_to_the_end(report, code):
-    if not report.exists() or code not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED):
-        return False
-    return "crashed while running" not in report.read_text()  # xdist gives up after several crashes of workers
 
 
 class History:
@@ -189,13 +187,16 @@ class History:
         return [module for module, runs in self._runs.items() if runs and "failed" not in runs[-1]]
 
     def record(self, report):
-        outcomes = defaultdict(Counter)
+        """Add the modules that ran to their end or had a failure."""
+        cases = defaultdict(list)
         for case in ET.parse(report).iter("testcase"):
             # If a module can't be collected, its case has no class, and the module is the name.
-            dotted = re.match(r".*?\btest_\w+", case.get("classname") or case.get("name"))
-            outcomes[f"{dotted[0].replace('.', '/')}.py" if dotted else ""][_outcome(case)] += 1
-        for module in outcomes.keys() & self._runs.keys():
-            self._runs[module].append(outcomes[module])
+            if dotted := re.match(r".*?\btest_\w+", case.get("classname") or case.get("name", "")):
+                cases[f"{dotted[0].replace('.', '/')}.py"].append(case)
+        for module in cases.keys() & self._runs.keys():
+            outcomes = Counter(map(_outcome, cases[module]))
+            if "failed" in outcomes or _is_whole_module(cases[module]):
+                self._runs[module].append(outcomes)
         self.file.write_text(json.dumps(self._saved))
 
     def notes(self):
@@ -205,6 +206,11 @@ class History:
         for module in self.passed():
             if any("failed" in outcomes for outcomes in self._runs[module]):
                 yield f"UNSTEADY: {module}"
+
+
+def _is_whole_module(cases):
+    size = f"properties/property[@name='{module_sizes.PROPERTY}'][@value='{len(cases)}']"
+    return all(case.find(size) is not None for case in cases if case.get("classname"))
 
 
 def _outcome(case):

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests import rbac_audit, release_check
+from tests import module_sizes, rbac_audit, release_check
 from tests.release_check import Part
-from tests.run import Phase
+from tests.run import Failed, Phase, run_phase
 
 TESTS = """
 import os, pytest
@@ -41,6 +41,7 @@ def check(tmp_path, monkeypatch, capfd):
     subprocess.run(["git", "init", "--quiet"], check=True)
     commit(".gitignore", "*")
     commit("pytest.ini", "[pytest]")
+    commit("tests/module_sizes.py", Path(module_sizes.__file__).read_text())
     monkeypatch.setenv("LONG_TESTS", "")
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")  # they take longer to load than these tests to run
     monkeypatch.setattr(rbac_audit, "SAVED_REQUESTS", tmp_path / "requests")
@@ -138,11 +139,11 @@ def test_unselected_part_keeps_the_check_incomplete(check):
 def test_overlapping_runs_keep_both_results(check, monkeypatch):
     parts = part("slow"), part("quick")
 
-    def run_phase(phase, **_):
+    def overlap(phase, **_):
         if phase.name == "slow":
             check(*parts, only=("--only", "quick"))
 
-    monkeypatch.setattr("tests.run.run_phase", run_phase)
+    monkeypatch.setattr("tests.run.run_phase", overlap)
     assert check(*parts, only=("--only", "slow")) == (0, {"slow": "passed 0 min", "quick": "passed 0 min"})
 
 
@@ -169,9 +170,33 @@ def test_module_that_passes_unchanged_after_a_failure_is_named(check):
     assert check(SOME)[1]["some"].endswith("1 passed, UNSTEADY: tests/test_race.py")
 
 
-def test_module_that_was_cut_off_has_not_passed(check):
-    commit("tests/test_cut.py", module("pass") + "def test_last(): raise KeyboardInterrupt")
-    assert [check(SOME)[0], check(SOME)[0]] == [1, 1]
+@pytest.mark.parametrize("options", ["", "-p xdist -n 1"])
+@pytest.mark.parametrize("end", ["raise KeyboardInterrupt", "os._exit(1)"])
+def test_module_that_was_cut_off_has_not_passed(check, options, end):
+    commit("tests/test_cut.py", module("pass") + f"def test_last(): {end}")
+    some = Part(Phase("some", tests=f"{options} tests/"))
+    assert [check(some)[0], check(some)[0]] == [1, 1]
+
+
+@pytest.mark.parametrize("options", ["", "-p xdist -n 1"])
+def test_interrupt_keeps_the_finished_modules(check, monkeypatch, options):
+    commit("tests/test_a.py", module("os.mkdir('once')"))
+    commit(
+        "tests/test_b.py", module("pass") + "def test_last():\n if not os.path.exists('go'): raise KeyboardInterrupt"
+    )
+    some = Part(Phase("some", tests=f"{options} tests/"))
+
+    def interrupted(phase, **arguments):
+        with pytest.raises(Failed):
+            run_phase(phase, **arguments)
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr("tests.run.run_phase", interrupted)
+        assert check(some) == (130, {"some": "not run"})
+    Path("go").touch()
+    code, report = check(some)
+    assert (code, "3 passed" in report["some"]) == (0, True)
 
 
 def test_edit_that_leaves_no_test_to_run_passes(check):
