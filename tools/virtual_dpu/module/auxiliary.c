@@ -8,11 +8,6 @@
 
 static const struct devlink_ops no_ops;
 
-static void release(struct device *dev)
-{
-	kfree(to_auxiliary_dev(dev));
-}
-
 static int device_create_eth(struct card_function *fn)
 {
 	struct auxiliary_device *eth = kzalloc(sizeof(*eth), GFP_KERNEL);
@@ -23,7 +18,12 @@ static int device_create_eth(struct card_function *fn)
 	eth->name = "eth";
 	eth->id = fn->pf;
 	eth->dev.parent = &fn->pdev->dev;
-	eth->dev.release = release;
+	/*
+	 * devlink drops its reference to the device in deferred work (net/devlink/core.c, devlink_release), which can run
+	 * after rmmod. So the release function must not be in this module.
+	 */
+	BUILD_BUG_ON(offsetof(struct auxiliary_device, dev) != 0);
+	eth->dev.release = (void (*)(struct device *))kfree;
 	err = auxiliary_device_init(eth);
 	if (err) {
 		kfree(eth);
