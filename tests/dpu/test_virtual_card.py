@@ -30,7 +30,8 @@ def vm(card):
         "echo 1 >carrier;"
         for function in FUNCTIONS
     )
-    card.sh(undo + "udevadm settle")
+    # Open vSwitch leaves its ingress qdisc on a former port.
+    card.sh(undo + "tc qdisc del dev p0 ingress || :; udevadm settle")
 
 
 def show(vm, function=0):
