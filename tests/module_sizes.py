@@ -1,4 +1,4 @@
-"""A pytest plugin that lets the reader of a JUnit report tell which test modules ran to their end."""
+"""A pytest plugin that makes a JUnit report show which test modules ran to their end."""
 
 from collections import Counter
 
