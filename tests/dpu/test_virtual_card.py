@@ -285,3 +285,11 @@ def test_card_removal_causes_no_kernel_warnings(vm):
     log = vm.sh("dmesg")
     for bad in ("WARNING:", "BUG:", "Oops", "Call Trace", "lockdep", "refcount", "can't enable"):
         assert bad not in log
+
+
+def test_module_can_unload_before_devlink_releases_it(vm):
+    # With these settings, rmmod finishes before the kernel's deferred work.
+    vm.sh("echo 1 >/sys/kernel/rcu_expedited; chrt --fifo 50 rmmod virtual_bluefield")
+    vm.sh("echo 0 >/sys/kernel/rcu_expedited; udevadm settle")
+    vm.insert_card()
+    assert "BUG:" not in vm.sh("dmesg")
