@@ -8,6 +8,7 @@ from tools.bench.parts.boot import boot
 pytestmark = pytest.mark.long
 
 
+@pytest.mark.timeout(2400)  # six boots that count instructions
 def test_faulty_unused_port_delays_the_host_only_briefly():
     figures, samples = boot(samples=1)
     print(figures, samples)
