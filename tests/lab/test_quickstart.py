@@ -7,8 +7,9 @@ from tests.unit.docpages import ROOT, blocks, page, section
 
 
 @pytest.mark.long
-def test_quickstart_serves_one_host(tmp_path):
+def test_quickstart_serves_one_host(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("quickstart")  # under `tmp_path`, the paths of the lab's sockets are too long
     found = list(blocks(section(page("quickstart.md"), "## Hand over a host yourself")))
     script = "trap 'dpu-lab down' ERR\n" + "".join(text for language, text in found if language == "sh")
-    done = commands.run("bash", "-eo", "pipefail", "-c", script, cwd=ROOT, TMPDIR=str(tmp_path))
+    done = commands.run("bash", "-eo", "pipefail", "-c", script, cwd=ROOT, TMPDIR=str(folder))
     assert dict(found)["text"] in done.stdout
