@@ -156,6 +156,10 @@ def test_refresh_keeps_port_and_bridge_keys(vm, refresh):
 
 
 def test_new_representor_is_left_unmanaged(first_numbers, vm):
+    # After a rebuild, the guest's Open vSwitch 3.1.0 may be unable to delete br-ex's flows, including those that lead
+    # to the old representor. 3.1.1 corrects that (lib/netdev-offload-tc.c, `del_filter_and_ufid_mapping`).
+    vm.sh("systemctl restart ovs-vswitchd", timeout=TIMEOUT)
+    vm.wait_for_bridge()
     keys = bridge_keys(vm)
     vm.sh("ip netns del host")
     vm.knob(0, "host_pf", 0)
