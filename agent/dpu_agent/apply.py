@@ -17,6 +17,7 @@ from dpu_agent.model.steps import (
     MovePort,
     NameUplink,
     PurgeFlows,
+    ReattachBond,
     RecordHostMac,
     RecreatePort,
     ReleaseNetdev,
@@ -39,7 +40,7 @@ _RENAME_SECONDS = 0.5
 """How long udev gets for new representors before the first attempt to verify a mode change."""
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 0.5
 _PORT_STEPS = (AddPort, MovePort, RecreatePort, RemovePort, NameUplink, ReleaseNetdev, KeepPortNumber, RecordHostMac)
-_BRIDGE_STEPS = (SetLink, PurgeFlows, *_PORT_STEPS)
+_BRIDGE_STEPS = (SetLink, PurgeFlows, ReattachBond, *_PORT_STEPS)
 _OVS_STEPS = (SetOffload, RestartVswitchd, PurgeFlows, *_PORT_STEPS)
 
 
@@ -170,6 +171,8 @@ def perform(action: Action, machine: Machine) -> None:
             machine.datapath.release(action.netdev)
         case PurgeFlows():
             machine.datapath.purge()
+        case ReattachBond():
+            _reattach_bond(action, machine)
         case SetLink():
             machine.links.set_link(action.netdev, up=action.up, mtu=action.mtu)
         case AddPort():
@@ -206,6 +209,20 @@ def _set_switchdev(action: SetSwitchdev, machine: Machine) -> None:
             if not removed:
                 raise
             machine.devlink.set_switchdev(action.function)
+
+
+def _reattach_bond(action: ReattachBond, machine: Machine) -> None:
+    """Make ovs-vswitchd add the bond's qdisc. With one that the agent added, it would still not use tc for the bond.
+
+    It sets up tc only for a port that joins the datapath (lib/dpif.c, `dpif_port_add`). If a port disappears from
+    there, it adds it again at once, with the same OpenFlow number (vswitchd/bridge.c,
+    `bridge_delete_or_reconfigure_ports` and `iface_pick_ofport`). The database, where the port may be NetworkManager's,
+    does not change, and the uplink returns even if the agent crashes.
+    """
+    machine.links.flush_block(action.block)
+    machine.datapath.release(action.netdev)
+    # ovs-vswitchd has recorded its skipped modifications as done, so a revalidation would not correct those flows.
+    machine.datapath.purge()
 
 
 def _verify(step: Step, before: DpuPlan, observation: Observation, after: DpuPlan) -> _Check:
@@ -248,6 +265,8 @@ def _is_observed(action: Action, observation: Observation) -> bool:
         return False  # none of these steps is planned without netdevs
     if isinstance(action, TriggerUdev):
         return find_unseen(observation, "udev") is None
+    if isinstance(action, ReattachBond):
+        return any(one.name == action.netdev and one.ingress_block for one in observation.netdevs)
     if isinstance(action, _OVS_STEPS):
         uncounted = isinstance(action, PurgeFlows) and observation.dead_flows is None
         return observation.ovs is not None and not uncounted

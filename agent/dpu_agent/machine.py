@@ -218,6 +218,10 @@ class Links(Protocol):
         """Delete the netdev's ingress qdisc with its rules, and add one after the block. Yields whether it had one."""
         ...
 
+    def flush_block(self, block: int) -> None:
+        """Delete all rules in a shared tc block."""
+        ...
+
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None: ...
     def watch(self, wake: Wake) -> Watch:
         """Call `wake` when a link changes. udev has no event for a lost carrier."""

@@ -6,7 +6,6 @@ stand-in, unless DPU_OVNKUBE names a real one; see docs/testing.md. With `-s`, e
 
 import contextlib
 import os
-import re
 
 import pytest
 
@@ -21,7 +20,7 @@ LIMIT = 60
 POD_PORT = "c1pf0vf1"
 _UPLINK_AGAIN = "ovs-vsctl del-port br-ex bond0 && ovs-vsctl add-port br-ex bond0"
 _REQUEST = f"set interface {HOST_PORT} ofport_request"
-_SYSTEMCTL = "systemctl --job-mode=ignore-dependencies"
+_RESTART = "systemctl restart --job-mode=ignore-dependencies"
 
 
 @pytest.fixture(scope="module")
@@ -151,16 +150,8 @@ def pod_recreated(site):
 
 
 def vswitchd_restarted(site):
-    """Also delete the bond's tc rules, as Open vSwitch does at its start (lib/netdev-offload-tc.c).
-
-    The guest's 3.1.0 fails to. It then cannot modify the bond's flows (`parse_flow_put` in lib/dpif-netlink.c), which
-    may cut the host off. So docs/bond-ports.md advises against that version, and `test_uplinks.py` tests the report.
-    """
-    site.vm.sh(f"{_SYSTEMCTL} stop ovs-vswitchd", timeout=300)
-    block = f"block {int(site.vm.sh('cat /sys/class/net/bond0/ifindex'))}"
-    chains = re.findall(r"chain (\d+)", site.vm.sh(f"tc chain show {block}"))
-    commands = [*(f"tc filter del {block} chain {chain}" for chain in chains), f"{_SYSTEMCTL} start ovs-vswitchd"]
-    site.vm.sh(" && ".join(commands), timeout=300)
+    """The guest's Open vSwitch 3.1.0 loses the bond's qdisc in a restart, which does not always stop the traffic."""
+    site.vm.sh(f"{_RESTART} ovs-vswitchd", timeout=300)
     record = site.wait_until_calm()
     assert "ingress_block" in site.vm.sh("tc qdisc show dev bond0")
     return record
@@ -226,7 +217,7 @@ FAULTS = {
     "p0 leaves the bond": (released(0), KEPT),
     "p1 leaves the bond": (released(1), KEPT),
     "driver returns to legacy mode": (lambda site: site.vm.knob(0, "mode", "legacy"), RESTART),
-    "ovsdb-server restarted": (command(f"{_SYSTEMCTL} restart ovsdb-server"), EITHER),
+    "ovsdb-server restarted": (command(f"{_RESTART} ovsdb-server"), EITHER),
     "ovs-vswitchd restarted": (vswitchd_restarted, EITHER),
 }
 """A fault returns its record itself if it has more to do afterwards."""

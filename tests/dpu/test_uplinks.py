@@ -134,7 +134,7 @@ def test_bond_reports_members_without_lacp_partner(vm):
     assert (dpu.dry_run(vm).steps, dpu.ports(vm)) == ([], ["bond0", "c1pf0hpf"])
 
 
-def test_lost_bond_offload_is_reported(vm):
+def test_lost_bond_offload_is_repaired(vm):
     """The guest has Open vSwitch 3.1.0, which leaves the previous process's flows on the bond's ports."""
     bonded(vm)
     vm.service("traffic", f"exec ip netns exec host ping -q -i 0.2 {WIRE_ADDRESS}")
@@ -146,12 +146,19 @@ def test_lost_bond_offload_is_reported(vm):
         )
         assert dpu.dry_run(vm).reasons == []
         vm.sh("systemctl restart --job-mode=ignore-dependencies ovs-vswitchd")
+        assert "ingress_block" not in vm.sh("tc qdisc show dev bond0")
+        identity = vm.sh("ovs-vsctl get interface bond0 _uuid ofport")
+        block = int(vm.sh("cat /sys/class/net/bond0/ifindex"))
+        dpu.configure(vm, disruption=Disruption.NONE)
+        assert dpu.configured(vm).done == [f"ReattachBond bond0 {block}"]
+        assert vm.sh("ovs-vsctl get interface bond0 _uuid ofport") == identity
+        eventually(
+            lambda: "in_port(bond0)" in vm.sh("ovs-appctl dpctl/dump-flows --names type=offloaded"),
+            "an offloaded reply",
+            timeout=dpu.SOON,
+        )
     finally:
         vm.sh("systemctl stop traffic")
-    assert "bond0" not in vm.sh("ovs-appctl dpctl/dump-flows --names type=offloaded")
-    (problem,) = dpu.dry_run(vm).document["problems"]
-    assert problem["reason"] == "LagNotOffloaded"
-    assert "Open vSwitch has lost its ingress qdisc" in problem["message"]
 
 
 def test_infiniband_port_is_skipped(vm):

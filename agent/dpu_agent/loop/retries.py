@@ -11,6 +11,7 @@ from dpu_agent.model.steps import (
     AddPort,
     MovePort,
     PurgeFlows,
+    ReattachBond,
     RecreatePort,
     RemovePort,
     RestartVswitchd,
@@ -51,7 +52,7 @@ _PORT = (120, 60.0)
 """Restoring a bridge port is cheap, so its limit is higher."""
 _OTHER = (20, 60.0)
 _QUICK_PURGES = 3
-"""After this many failed purges, the next ones are rare, because each takes all traffic out of the hardware briefly."""
+"""After this many failures, a step that purges the flows is rarely retried: it takes all traffic off the hardware."""
 
 
 def _limit(action: Action) -> tuple[int, float]:
@@ -96,7 +97,7 @@ class Retries:
         failure = replace(failure, attempts=attempts)
         # A terminal failure skips the quick retries, even if the machine keeps changing.
         pause = self.timing.backoff(attempts + (self.timing.soon - 1 if failure.terminal else 0), self._random())
-        firm = isinstance(failure.step.action, PurgeFlows) and attempts >= _QUICK_PURGES
+        firm = isinstance(failure.step.action, PurgeFlows | ReattachBond) and attempts >= _QUICK_PURGES
         due = now + (self.timing.terminal if failure.terminal or firm else pause)
         self._waiting[failure.step.action] = _Waiting(failure, since=now, pause=pause, due=due, firm=firm)
         return failure

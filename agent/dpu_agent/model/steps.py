@@ -91,6 +91,18 @@ class PurgeFlows:
 
 
 @dataclass(frozen=True, slots=True)
+class ReattachBond:
+    """Delete the leftover rules in a bond's tc block, and make ovs-vswitchd open the bond again."""
+
+    netdev: str
+    block: int
+
+    @property
+    def what(self) -> str:
+        return f"reattach {self.netdev} to Open vSwitch to restore its ingress qdisc"
+
+
+@dataclass(frozen=True, slots=True)
 class SetLink:
     """Bring a netdev up and set its MTU in bytes. An MTU of None is left unchanged."""
 
@@ -206,6 +218,7 @@ Action = (
     | KeepPortNumber
     | RecordHostMac
     | PurgeFlows
+    | ReattachBond
 )
 
 

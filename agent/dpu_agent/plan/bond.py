@@ -51,5 +51,24 @@ def bond_problems(observation: Observation, uplink: Uplink) -> Iterator[DpuProbl
         )
 
 
+def lost_block(observation: Observation, uplink: Uplink) -> int | None:
+    """Return the tc block that the bond's members still use although the bond has lost its qdisc, or None.
+
+    Open vSwitch recreates the qdisc when it opens the bond. Some versions leave their earlier rules in the block (fixed
+    by 77d822898), and a bond cannot join a block with offloaded rules. Open vSwitch then skips every modification of
+    the bond's datapath flows (lib/dpif-netlink.c, `parse_flow_put`), so packets for the host follow outdated ones.
+    """
+    bond = uplink.netdev
+    if bond is None or bond.kind != "bond" or bond.ingress_block:
+        return None
+    # Members get the block even without offload (lib/netdev-linux.c, `netdev_linux_update_lag`).
+    ovs = observation.ovs
+    if ovs is None or ovs.hw_offload.lower() != "true" or ovs.offload_set_under == ovs.vswitchd:
+        return None
+    # A block with another number is not Open vSwitch's (`netdev_linux_get_block_id`).
+    blocks = {one.ingress_block for one in observation.netdevs if bond.name in one.upper}
+    return bond.ifindex if bond.ifindex in blocks else None
+
+
 def _state(member: Netdev) -> str:
     return str(member.lacp) if member.link == "up" and member.lacp else member.link

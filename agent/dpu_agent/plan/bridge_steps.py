@@ -9,6 +9,7 @@ from dpu_agent.model.steps import (
     MovePort,
     NameUplink,
     PurgeFlows,
+    ReattachBond,
     RecordHostMac,
     RecreatePort,
     ReleaseNetdev,
@@ -16,6 +17,7 @@ from dpu_agent.model.steps import (
     SetLink,
     Step,
 )
+from dpu_agent.plan.bond import lost_block
 from dpu_agent.plan.bridge import BridgeState, PortLocation, bridge_state, held_representors, stale_ports
 from dpu_agent.plan.ports import function_mac
 from dpu_shared.host_config import HostConfig, Mode
@@ -28,11 +30,22 @@ def bridge_steps(observation: Observation, config: HostConfig) -> Iterator[Step]
     for name in held_representors(observation):
         yield Step(ReleaseNetdev(name), "It was renamed there, so Open vSwitch can neither add nor remove it.")
     yield from _host_port(observation, seen, config.bridge)
+    yield from _detached_bond(observation, seen)
     yield from _dead_flows(observation)
     # These records are the agent's own. A DPU that an administrator has configured is complete without them.
     if config.mode is not Mode.REPORT_ONLY:
         yield from _keep_number(seen)
         yield from _record_mac(seen)
+
+
+def _detached_bond(observation: Observation, seen: BridgeState) -> Iterator[Step]:
+    """Repair a bond without its qdisc. That counts as no disruption, because the uplink is already broken."""
+    if seen.uplink and (block := lost_block(observation, seen.uplink)):
+        yield Step(
+            ReattachBond(seen.uplink.name, block),
+            "Without that qdisc, Open vSwitch neither offloads nor updates the bond's flows, which can cut the host "
+            "off. A reboot of the DPU also restores it.",
+        )
 
 
 def _dead_flows(observation: Observation) -> Iterator[Step]:

@@ -6,6 +6,7 @@ from dpu_agent.model.decision import Blocks, DpuProblem
 from dpu_agent.model.observation import EswitchMode, Observation
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import InstallRules, KeepPortNumber, RecordHostMac, SetSwitchdev, TriggerUdev
+from dpu_agent.plan.bond import lost_block
 from dpu_agent.plan.bridge import bridge_state
 
 HARMLESS_PROBLEMS = frozenset(
@@ -42,4 +43,5 @@ def is_host_connected(observation: Observation, bridge: str, problems: Iterable[
         and seen.representor.netdev.up
         and seen.place.bridge == bridge
         and not seen.place.broken
+        and not lost_block(observation, seen.uplink)
     )

@@ -72,7 +72,6 @@ def _causes(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str
         if others and not all(function.lag == "switchdev" for function in uplink.functions):
             yield _mixed(uplink, others)
         yield from _bond(uplink, uplink.netdev)
-        yield from _detached(observation, uplink.netdev)
 
 
 def _non_card_lowers(observation: Observation, upper: Netdev) -> list[Netdev]:
@@ -127,21 +126,6 @@ def _bond(uplink: Uplink, bond: Netdev) -> Iterator[tuple[str, str]]:
             (
                 "Wait a minute: newer kernels fix this automatically. If it persists, reboot the DPU, so that the bond "
                 "is created after the mode change."
-            ),
-        )
-
-
-def _detached(observation: Observation, bond: Netdev) -> Iterator[tuple[str, str]]:
-    """Detect a bond that lost the tc block its ports still use. It cannot rejoin a block with offloaded rules."""
-    ovs = observation.ovs
-    if ovs is None or ovs.hw_offload.lower() != "true" or bond.ingress_block:
-        return
-    if any(bond.name in one.upper and one.ingress_block for one in observation.netdevs):
-        yield (
-            f"The bond {bond.name} is not offloaded and therefore slow: Open vSwitch has lost its ingress qdisc.",
-            (
-                "Reboot the DPU. If this followed a restart of ovs-vswitchd, update Open vSwitch: 2.17.6, 3.0.4, "
-                "3.1.0 and 3.1.1 do not clear the bond's flows at startup."
             ),
         )
 

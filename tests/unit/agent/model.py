@@ -20,6 +20,7 @@ from dpu_agent.model.steps import (
     MovePort,
     NameUplink,
     PurgeFlows,
+    ReattachBond,
     RecordHostMac,
     RecreatePort,
     ReleaseNetdev,
@@ -92,6 +93,8 @@ def _after(world, step):
             return worlds.with_bridge(world, bridge, uplink=uplink)
         case PurgeFlows():
             return replace(world, dead_flows=0)
+        case ReattachBond(name, block):
+            return replace(worlds.with_netdev(world, name, ingress_block=block), dead_flows=0)
         case ReleaseNetdev(name):
             if name not in _interfaces(world):
                 return worlds.with_netdev(world, name, upper=())

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import NamedTuple, TypeVar
 
 from pyroute2 import IPRoute, NetlinkError
-from pyroute2.netlink import NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST, nlmsg, rtnl
+from pyroute2.netlink import NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REQUEST, nlmsg, rtnl
 from pyroute2.netlink.nlsocket import NetlinkSocket
 from pyroute2.netlink.rtnl.tcmsg import tcmsg
 
@@ -27,6 +27,9 @@ _MAIN = 254  # RT_TABLE_MAIN
 _UNICAST = 1  # RTN_UNICAST
 _SCOPE_LINK = 253  # RT_SCOPE_LINK; narrower scopes (host, nowhere) have higher numbers
 _NO_STATISTICS = 8  # RTEXT_FILTER_SKIP_STATS
+_NEW_CHAIN = 100  # RTM_NEWCHAIN
+_GET_CHAIN = 102  # RTM_GETCHAIN
+_BLOCK_INDEX = -1  # TCM_IFINDEX_MAGIC_BLOCK; the message's parent is then the number of a block
 
 
 class _QdiscMessage(nlmsg):  # type: ignore[misc]
@@ -34,6 +37,13 @@ class _QdiscMessage(nlmsg):  # type: ignore[misc]
 
     fields = tcmsg.fields
     nla_map = ((1, "TCA_KIND", "asciiz"), (13, "TCA_INGRESS_BLOCK", "uint32"))
+
+
+class _ChainMessage(nlmsg):  # type: ignore[misc]
+    """A chain of tc rules, for which pyroute2 has no message."""
+
+    fields = tcmsg.fields
+    nla_map = ((11, "TCA_CHAIN", "uint32"),)
 
 
 class NetworkLink(NamedTuple):
@@ -111,6 +121,16 @@ class KernelLinks:
         except OSError as error:
             raise _transport_error(what, error) from error
 
+    def flush_block(self, block: int) -> None:
+        what = f"The rules in tc block {block} cannot be deleted"
+        try:
+            self._calls.run(f"The tc block {block}", lambda: _flush_block(block), seconds=SET_SECONDS)
+        except NetlinkError as error:
+            hint = "See `dmesg` for driver errors, and reboot the DPU."
+            raise MachineError(f"{what}: {error.args[1]}.", hint, errno=error.code) from error
+        except OSError as error:
+            raise _transport_error(what, error) from error
+
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None:
         what = f"{netdev} cannot be set"
         try:
@@ -165,6 +185,22 @@ class KernelLinks:
 def _qdiscs(kernel: Channel) -> list[Message]:
     kernel.register_policy(rtnl.RTM_NEWQDISC, _QdiscMessage)
     return complete_dump(kernel, kernel.get_qdiscs)
+
+
+def _flush_block(block: int) -> None:
+    """Empty each chain, by a deletion that names no priority (Linux, net/sched/cls_api.c, `tc_del_tfilter`)."""
+
+    def request(*attributes: tuple[str, int]) -> _ChainMessage:
+        message = _ChainMessage()
+        message.update({"index": _BLOCK_INDEX, "parent": block, "attrs": list(attributes)})
+        return message
+
+    with NetlinkSocket(family=socket.NETLINK_ROUTE, ext_ack=True) as kernel:
+        kernel.register_policy(_NEW_CHAIN, _ChainMessage)
+        chains = complete_dump(kernel, lambda: kernel.nlm_request(request(), _GET_CHAIN, NLM_F_REQUEST | NLM_F_DUMP))
+        for chain in chains:
+            deletion = request(("TCA_CHAIN", chain.get_attr("TCA_CHAIN")))
+            list(kernel.nlm_request(deletion, rtnl.RTM_DELTFILTER, NLM_F_REQUEST | NLM_F_ACK))
 
 
 def _carrying(kernel: Channel) -> frozenset[str]:

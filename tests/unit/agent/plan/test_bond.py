@@ -4,15 +4,18 @@ from dataclasses import replace
 
 import pytest
 
+from dpu_agent.model.decision import Failure
 from dpu_agent.model.observation import EswitchMode, Lacp
-from dpu_agent.model.steps import AddPort
+from dpu_agent.model.steps import AddPort, ReattachBond
 from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.card import card_report
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.known_uplink import learn_uplink
 from dpu_agent.plan.verdict import verdict
+from dpu_shared.host_config import Mode
 from dpu_shared.node_report import State
 from tests.unit.agent import worlds as w
+from tests.unit.agent.model import after
 
 BONDS = {"bond": w.on_bond(w.healthy()), "VLAN of a bond": w.on_vlan(w.on_bond(w.healthy()), "bond0")}
 BOND = BONDS["bond"]
@@ -81,3 +84,50 @@ def test_port_with_another_use_is_not_missed():
 
 def test_single_port_has_no_members():
     assert members(w.healthy()) == {}
+
+
+def with_block(*names, block=40):
+    world = BOND
+    for name in names:
+        world = w.with_netdev(world, name, ingress_block=block)
+    return world
+
+
+DETACHED = with_block("p0", "p1")
+
+
+@pytest.mark.parametrize("world", [DETACHED, with_block("p1")])
+def test_lost_qdisc_is_repaired_by_default(world):
+    (step,) = plan(world).steps
+    assert step.action == ReattachBond("bond0", 40)
+    assert not verdict(plan(world)).cuts_host_off
+    assert verdict(plan(after(world, step))).as_configured
+
+
+def test_failed_qdisc_repair_cuts_the_host_off():
+    found = plan(DETACHED)
+    assert verdict(found, [Failure(found.steps[0], "It failed.", "Reboot.")]).cuts_host_off
+
+
+def test_lost_qdisc_cuts_the_host_off_in_report_only():
+    config = replace(BOND.configuration.current, mode=Mode.REPORT_ONLY)
+    found = plan(replace(DETACHED, configuration=replace(BOND.configuration, current=config)))
+    assert not found.steps
+    assert verdict(found).cuts_host_off
+
+
+INTACT = {
+    "shared block": with_block("bond0", "p0", "p1"),
+    "only the bond has it": with_block("bond0"),
+    "not a member": with_block("oob_net0"),
+    "another program's block": with_block("p0", "p1", block=9),
+    "offload is off": w.with_ovs(DETACHED, hw_offload="false"),
+    "offload was just enabled": w.with_ovs(DETACHED, offload_set_under=BOND.ovs.vswitchd),
+}
+
+
+@pytest.mark.parametrize("case", INTACT)
+def test_intact_bond_is_not_reattached(case):
+    found = plan(INTACT[case])
+    assert "ReattachBond" not in [step.name for step in found.steps]
+    assert found.host_connected

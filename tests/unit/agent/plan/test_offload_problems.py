@@ -84,30 +84,6 @@ def test_foreign_bond_member_is_named(lag):
     assert "Remove oob_net0 from the bond" in problem.hint
 
 
-def with_blocks(**blocks):
-    world = on_bond(healthy())
-    for name, block in blocks.items():
-        world = with_netdev(world, name, ingress_block=block)
-    return world
-
-
-@pytest.mark.parametrize("ports", [{"p0": 9, "p1": 9}, {"p1": 9}])
-def test_bond_that_lost_its_tc_block_is_reported(ports):
-    problem = not_offloaded(with_blocks(**ports))
-    assert "Open vSwitch has lost its ingress qdisc" in problem.message
-    assert "Reboot the DPU" in problem.hint
-
-
-@pytest.mark.parametrize("blocks", [{"bond0": 9, "p0": 9, "p1": 9}, {"bond0": 9}, {"oob_net0": 9}])
-def test_bond_with_consistent_tc_block_has_no_problem(blocks):
-    assert reasons(plan(with_blocks(**blocks))) == []
-
-
-def test_a_bond_needs_no_tc_block_before_hw_offload_is_set():
-    world = with_blocks(p0=9, p1=9)
-    assert reasons(plan(replace(world, ovs=replace(world.ovs, hw_offload="false")))) == []
-
-
 def test_bond_of_vlans_is_reported():
     assert "p0.7 and p1.7 are not ports of the card" in not_offloaded(bond_of_vlans()).message
 
