@@ -6,7 +6,7 @@ may still have happened, so the caller observes the machine afterwards.
 """
 
 import errno as errnos
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Protocol
@@ -16,6 +16,7 @@ from dpu_agent.model.observation import (
     EarlyStage,
     EswitchMode,
     Flows,
+    IpNetwork,
     Netdev,
     Ovs,
     Platform,
@@ -146,6 +147,10 @@ class Sysfs(Protocol):
         """Return whether the function's port is in InfiniBand mode."""
         ...
 
+    def management_links(self, functions: Collection[str]) -> tuple[str, ...]:
+        """Return `IpNetwork.management_links`, given the PCI addresses of the card's functions."""
+        ...
+
     def lag(self, function: str) -> str:
         """Return the card's link aggregation state for the function, such as `switchdev`, or an empty string."""
         ...
@@ -204,6 +209,10 @@ class Links(Protocol):
 
     def carrying(self) -> frozenset[str]:
         """Names of netdevs with a global address or a default route."""
+        ...
+
+    def ip_network(self) -> IpNetwork:
+        """Return the addresses and default routes."""
         ...
 
     def lent(self, netdev: str) -> bool:

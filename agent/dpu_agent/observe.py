@@ -15,6 +15,7 @@ from dpu_agent.model.observation import (
     Configuration,
     EswitchMode,
     Flows,
+    IpNetwork,
     Netdev,
     Observation,
     Ovs,
@@ -27,6 +28,7 @@ from dpu_agent.model.observation import (
 from dpu_agent.plan.missing_bridge import lacks_uplink
 from dpu_agent.plan.offload_problems import unverified_uplink, uplink_name
 from dpu_agent.plan.ports import may_need_disruption, uplink_names
+from dpu_agent.plan.underlay import needs_addresses
 from dpu_shared.card_report import Firmware, FunctionReport
 
 if TYPE_CHECKING:
@@ -77,6 +79,8 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
     if ports := _offloading_ports(seen):
         responds = collector.is_available("vswitchd")
         seen = replace(seen, dead_flows=machine.datapath.dead_flows(ports) if responds else None)
+    if needs_addresses(seen):
+        seen = replace(seen, ip_network=_ip_network(machine, functions))
     if lacks_uplink(seen):
         return replace(seen, bridge_builder=_builder(machine))
     return replace(seen, flows=_count_flows(machine.datapath.flows, unverified_uplink(seen)))
@@ -89,6 +93,14 @@ def _offloading_ports(seen: Observation) -> dict[str, int]:
     interfaces = (each for bridge in seen.ovs.bridges for port in bridge.ports for each in port.interfaces)
     opened = {each.name for each in interfaces if (each.ofport or 0) > 0}
     return {each.name: each.ifindex for each in seen.netdevs if each.name in opened and (each.function or each.kind)}
+
+
+def _ip_network(machine: Machine, functions: tuple[PciFunction, ...]) -> IpNetwork:
+    try:
+        management = machine.sysfs.management_links([function.address for function in functions])
+        return replace(machine.links.ip_network(), management_links=management)
+    except MachineError as error:
+        return IpNetwork(error=error.message)
 
 
 def _builder(machine: Machine) -> BridgeBuilder | None:

@@ -205,11 +205,11 @@ def parse_settings(found: Any) -> Settings | None:
             device=found["device"],
             current=_values(found["current"]),
             next_boot=_values(found["nextBoot"]),
-            mode=_prose(_text(found["mode"])),
-            error=_prose(found["error"]),
+            mode=message_text(_text(found["mode"])),
+            error=message_text(found["error"]),
             restricted=found["restriction"] == "Restricted",
             rshim_disabled=_typed(found["rshimDisabled"], bool),
-            restriction_error=_prose(found["restrictionError"]),
+            restriction_error=message_text(found["restrictionError"]),
             not_needed=tuple(map(_text, _items(found["notNeeded"]))),
         )
     except (KeyError, TypeError, ValueError):
@@ -220,7 +220,7 @@ def _values(found: object) -> dict[str, int]:
     return {_text(name): int(_count(value)) for name, value in list(_typed(found, dict).items())[:SETTINGS_LIMIT]}
 
 
-def _prose(value: object) -> str:
+def message_text(value: object) -> str:
     """Return text for a message. With backticks, it could pose as a suggested command."""
     return re.sub(r"[^ -~]|`", "?", _typed(value, str)[:ERROR_LIMIT])
 

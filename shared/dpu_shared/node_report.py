@@ -10,9 +10,10 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from dpu_shared import card_report
+from dpu_shared import card_report, underlay_report
 from dpu_shared.card_report import CardReport
 from dpu_shared.steps import Disruption
+from dpu_shared.underlay_report import UnderlayReport
 
 PREFIX = "dpu.openshift.io/agent-"
 STATE = PREFIX + "state"
@@ -45,6 +46,8 @@ WARNING = PREFIX + "warning"
 """The reason of a warning if the state is Ready although something is wrong, or else empty. `MESSAGE` explains it."""
 CARD = PREFIX + "card"
 """The card's telemetry as JSON; see `card_report.py`."""
+UNDERLAY = PREFIX + "underlay"
+"""The DPU's addresses and next hop as JSON; see `underlay_report.py`."""
 HOST_DRAINED = "dpu.openshift.io/host-drained"
 """Set by the operator to the DPU's boot ID once the host is drained, which lets the agent run its held steps."""
 
@@ -102,6 +105,8 @@ class NodeReport:
     """See `UPLINK_PORT`. None if the bridge has no uplink, or the agent is older."""
     cuts_host_off: bool = False
     """See `CUTS_HOST_OFF`. Older agents do not report it."""
+    underlay: UnderlayReport | None = None
+    """None if the bridge has no uplink, the host's port is being restored, or the agent is older."""
 
     @property
     def can_serve(self) -> bool:
@@ -129,6 +134,7 @@ class NodeReport:
             CUTS_HOST_OFF: "true" if self.cuts_host_off else "",
             WARNING: self.warning,
             CARD: self.card.to_json() if self.card else "",
+            UNDERLAY: self.underlay.to_json() if self.underlay else "",
         }
 
 
@@ -189,6 +195,7 @@ def parse(annotations: Mapping[str, str]) -> NodeReport | None:
         cuts_host_off=annotations.get(CUTS_HOST_OFF) == "true",
         warning=annotations.get(WARNING, "")[:LENGTH_LIMIT],
         card=card_report.parse(annotations.get(CARD, "")),
+        underlay=underlay_report.parse(annotations.get(UNDERLAY, "")),
     )
 
 

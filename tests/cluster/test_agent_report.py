@@ -247,6 +247,7 @@ async def test_report_from_previous_boot_is_replaced(infra, files):
         node_report.VERSION: "",
         node_report.WARNING: "",
         node_report.CARD: "",
+        node_report.UNDERLAY: "",
         node_report.HOST_PF_MACS: "",
         node_report.UPLINK_PORT: "",
         node_report.UPLINK_MTU: "",

@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from dpu_agent.output.replay import from_json
+from dpu_agent.plan.compose import plan
 from dpu_shared.host_config import Offload
 from dpu_shared.steps import Disruption
 from tests.unit.docpages import blocks, page
@@ -159,6 +161,16 @@ def test_lost_bond_offload_is_repaired(vm):
         )
     finally:
         vm.sh("systemctl stop traffic")
+
+
+def test_addresses_and_next_hop_are_observed(vm):
+    bonded(vm)
+    vm.sh(f"ip route add default via {WIRE_ADDRESS} metric 500")
+    report = plan(from_json(vm.sh("dpu-agent observe -o json"))).underlay
+    attachments = {each.address: each.attachment for each in report.addresses}
+    assert attachments.pop(BRIDGE_ADDRESS) == "bridge"
+    assert set(attachments.values()) == {"management"}
+    assert report.default_gateway == WIRE_ADDRESS
 
 
 def test_infiniband_port_is_skipped(vm):

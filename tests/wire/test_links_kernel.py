@@ -161,6 +161,15 @@ def around(name):
     except MachineError:
         return removed, during, ingress(name), links.ingress_blocks().get(index(name))
 """
+ADDRESSED = """
+from dataclasses import astuple
+made('a'); made('b'); made('c')
+address('a', '192.0.2.7'); address('b', '198.51.100.7'); address('c', '2001:db8::7', 64)
+kernel.route('add', dst='0.0.0.0/0', gateway='192.0.2.1', priority=1)
+kernel.route('add', dst='0.0.0.0/0', multipath=[{'gateway': '192.0.2.2'}, {'gateway': '198.51.100.2'}], priority=2)
+kernel.route('add', dst='0.0.0.0/0', oif=index('c'), priority=3)
+kernel.route('add', dst='0.0.0.0/0', gateway='192.0.2.3', table=100)
+"""
 WATCHED = """
 made('p0', 'veth'); woken = queue.Queue(); watch = links.watch(woken.put)
 kernel.link('set', index=index('p0-peer'), state='down')
@@ -175,6 +184,7 @@ def results():
     scenes["lent"] = (LENT, "[links.lent(name) for name in ('p0', 'p1', 'p7')]")
     scenes["blocks"] = (BLOCKS, "[links.ingress_blocks().get(index(name)) for name in ('p0', 'p1')]")
     scenes["without"] = (BLOCKS + WITHOUT_QDISC, "[around(name) for name in ('p0', 'p1', 'p2', 'p3')]")
+    scenes["addressed"] = (ADDRESSED, "astuple(links.ip_network())[:2]")
     scenes["watched"] = (WATCHED, "woken.get(timeout=30), watch.close()")
     own = [] if os.geteuid() == 0 else ["--map-root-user"]
     done = subprocess.run(
@@ -210,6 +220,13 @@ def test_set_link_changes_state_and_mtu(name):
 def test_link_with_a_foreign_mac_filter_is_lent():
     """This detects the parent of a pod's macvlan, whose network namespace is not visible from here."""
     assert results()["lent"] == [True, False, False]
+
+
+def test_ipv4_addresses_and_default_gateways_are_found():
+    assert results()["addressed"] == [
+        [["a", "192.0.2.7"], ["b", "198.51.100.7"]],
+        [["a", "192.0.2.1"], ["a", "192.0.2.2"], ["b", "198.51.100.2"]],
+    ]
 
 
 def test_shared_ingress_block_is_found():

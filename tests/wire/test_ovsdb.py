@@ -6,7 +6,16 @@ import pytest
 
 from dpu_agent.dpu.ovsdb.database import OvsDatabase
 from dpu_agent.machine import MachineError
-from dpu_agent.model.observation import HOST_OFPORT, HOST_OFPORT_KEY, OFFLOAD_MARK, OWNER, Interface, Ovs, OvsPort
+from dpu_agent.model.observation import (
+    HOST_OFPORT,
+    HOST_OFPORT_KEY,
+    OFFLOAD_MARK,
+    OWNER,
+    Interface,
+    OvnSettings,
+    Ovs,
+    OvsPort,
+)
 from tests.wire.ovs_relay import relay
 from tools.programs.ovs_server import TIMEOUT, OvsServer, ovs_server
 from tools.programs.waiting import eventually
@@ -89,6 +98,12 @@ def test_read_returns_bridges_and_ports_sorted_by_name(server, database):
     assert ports(world)["p0"] == OvsPort("p0", (Interface("p0", "system", 3),), transient=True, network_manager=True)
     failed = Interface("b0", "", -1, "could not open network device b0")
     assert ports(world)["bond0"].interfaces == (failed, Interface("b1"))
+
+
+def test_read_returns_the_settings_for_ovnkube(server, database):
+    keys = ("ovn-encap-ip", "dpu-encap-override", "ovn-gw-interface", "ovn-gw-nexthop", "ovn-gw-router-subnet")
+    server.vsctl("set", "Open_vSwitch", ".", *(f"external_ids:{key}={key}" for key in keys))
+    assert database.read().ovn == OvnSettings(*keys)
 
 
 def test_read_sees_every_earlier_commit(server, database):

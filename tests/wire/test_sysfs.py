@@ -346,3 +346,16 @@ def test_network_setup_is_seen_while_it_has_a_process(tree, groups):
     assert tree.sysfs.network_setup() == "ovs-configuration.service"
     processes.write_text("")
     assert tree.sysfs.network_setup() == "", "the group stays where the service has ended well"
+
+
+def test_management_links_are_those_of_other_hardware(tree):
+    function = tree.function("0000:03:00.0", "a2d6")
+    tree.netdev("lo", 1)
+    uplink = tree.netdev("p0", 2, function)
+    tree.netdev("enp3s0f0s0", 3, function / "mlx5_core.sf.2")
+    management = tree.netdev("oob_net0", 4, tree.paths.sys / "devices/platform/MLNXBF17:00")
+    tree.link(tree.netdev("vlan7", 5) / "lower_oob_net0", management)
+    mixed = tree.netdev("bond0", 6)
+    tree.link(mixed / "lower_oob_net0", management)
+    tree.link(mixed / "lower_p0", uplink)
+    assert tree.sysfs.management_links(["0000:03:00.0"]) == ("oob_net0", "vlan7")

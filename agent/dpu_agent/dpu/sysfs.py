@@ -3,6 +3,7 @@
 import errno
 import os
 import re
+from collections.abc import Collection
 from dataclasses import replace
 from io import FileIO
 from pathlib import Path
@@ -118,6 +119,19 @@ class MachineSysfs:
                 if other in found and not found[other].upper:
                     found[other] = replace(found[other], upper=(name,))
             todo += [each for each in upper if each not in card and not found[each].kind]
+
+    def management_links(self, functions: Collection[str]) -> tuple[str, ...]:
+        folder = self._paths.sys / "class/net"
+
+        def is_management(name: str) -> bool:
+            device = folder / name / "device"
+            if device.exists():
+                # A subfunction's device is below that of its PCI function.
+                return set(device.resolve().parts).isdisjoint(functions)
+            lowers = _adjacent_links(str(folder / name), "lower")
+            return bool(lowers) and all(map(is_management, lowers))
+
+        return tuple(each.name for each in self._listing(folder) if is_management(each.name))
 
     def infiniband(self, function: str) -> bool:
         ports = self._paths.sys.glob(f"bus/pci/devices/{function}/infiniband/*/ports/*/link_layer")

@@ -8,6 +8,7 @@ from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import Step
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import State
+from dpu_shared.underlay_report import UnderlayReport
 
 
 class Stage(enum.StrEnum):
@@ -64,6 +65,7 @@ class DpuPlan:
     """Whether traffic can pass between the host and the wire. Always false in the early stage."""
     uplink_port: int | None = None
     """The number of the card's port whose host PF belongs in the bridge, or None if unknown."""
+    underlay: UnderlayReport | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -145,6 +145,34 @@ class Netdev:
 
 
 @dataclass(frozen=True, slots=True)
+class IpAddress:
+    """A global IPv4 address."""
+
+    link: str
+    address: str
+
+
+@dataclass(frozen=True, slots=True)
+class DefaultRoute:
+    """One next hop of an IPv4 default route in the main table."""
+
+    link: str
+    gateway: str
+
+
+@dataclass(frozen=True, slots=True)
+class IpNetwork:
+    """The machine's own IPv4 configuration."""
+
+    addresses: tuple[IpAddress, ...] = ()
+    default_routes: tuple[DefaultRoute, ...] = ()
+    management_links: tuple[str, ...] = ()
+    """The netdevs of other hardware than the card's functions, and the VLANs, bonds and bridges of only those."""
+    error: str = ""
+    """Why it could not be read. That is not in `Observation.unseen`, because no step depends on it."""
+
+
+@dataclass(frozen=True, slots=True)
 class Interface:
     """A row of OVSDB's table Interface."""
 
@@ -186,6 +214,18 @@ class Bridge:
 
 
 @dataclass(frozen=True, slots=True)
+class OvnSettings:
+    """The keys of Open_vSwitch's `external_ids` that the pod of ovnkube reads. Each is empty if unset."""
+
+    encap_ip: str = ""
+    encap_override: str = ""
+    """The last tunnel address that came from the operator's variables, and was therefore not provisioned."""
+    gateway_interface: str = ""
+    next_hop: str = ""
+    router_subnet: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Ovs:
     """The state of Open vSwitch, from its database."""
 
@@ -199,6 +239,7 @@ class Ovs:
     version: str = ""
     pending: bool = False
     """Whether ovs-vswitchd has yet to apply a database change (`next_cfg` is ahead of `cur_cfg`)."""
+    ovn: OvnSettings = _added(OvnSettings(), rare=True)
 
 
 OWNER = "dpu-agent"
@@ -354,3 +395,5 @@ class Observation:
     """Read only for an uplink that no card is known to offload. None if not read, or if the query failed."""
     dead_flows: int | None = _added(0, rare=True)
     """The number of tc flows that send packets to a netdev that no longer exists. None if the query failed."""
+    ip_network: IpNetwork | None = _added(None, rare=True)
+    """None if it was not read; see `plan.underlay.needs_addresses`."""

@@ -135,6 +135,7 @@ def node_report(
         uplink_port=snapshot.plan.uplink_port,
         uplink_mtu=snapshot.plan.uplink_mtu,
         bridge_mtu=snapshot.plan.bridge_mtu,
+        underlay=snapshot.plan.underlay,
         serves=verdict.serves,
         cuts_host_off=verdict.cuts_host_off,
         warning=verdict.reason if verdict.ready and not verdict.as_configured else "",

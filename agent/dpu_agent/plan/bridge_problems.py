@@ -7,7 +7,7 @@ from dpu_agent.model.observation import EswitchMode, Observation, Ovs, PciFuncti
 from dpu_agent.model.reasons import Reason
 from dpu_agent.plan.bond import bond_problems
 from dpu_agent.plan.bridge import BridgeState, PortLocation, Uplink, bridge_state, in_kernel
-from dpu_agent.plan.missing_bridge import bridge_absent, uplink_absent
+from dpu_agent.plan.missing_bridge import bridge_absent, foreign_uplink_hint, uplink_absent
 from dpu_agent.plan.offload_problems import offload_problems
 from dpu_agent.plan.ports import (
     are_netdevs_unread,
@@ -80,7 +80,7 @@ def _bridge(observation: Observation, seen: BridgeState, name: str) -> Iterator[
     if not seen.uplinks and any(not function.driver for function in observation.functions):
         return  # the uplink's netdev has disappeared with the driver, which is a problem of its own
     if not seen.uplinks:
-        yield _foreign_uplink(seen, name) if seen.foreign_netdevs else uplink_absent(observation, name)
+        yield _foreign_uplink(observation, seen, name) if seen.foreign_netdevs else uplink_absent(observation, name)
     elif seen.uplink is None:
         yield _on_bridge(
             Reason.SEVERAL_UPLINKS,
@@ -129,11 +129,11 @@ def _bondable(seen: BridgeState) -> bool:
     return len(addresses) == len(set(addresses))
 
 
-def _foreign_uplink(seen: BridgeState, name: str) -> DpuProblem:
+def _foreign_uplink(observation: Observation, seen: BridgeState, name: str) -> DpuProblem:
     return _on_bridge(
         Reason.UPLINK_ABSENT,
         f"Bridge {name} has no port of the card, only {', '.join(seen.foreign_netdevs)}.",
-        "Put a physical port of the card on the bridge, or a bond of both, or a VLAN of one.",
+        foreign_uplink_hint(observation, name),
         State.BLOCKED,
     )
 

@@ -39,6 +39,7 @@ from dpu_agent.plan.ports import (
     uplink_names,
 )
 from dpu_agent.plan.preconditions import problems
+from dpu_agent.plan.underlay import underlay_report
 from dpu_shared.host_config import HostConfig, Mode, Offload
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
@@ -87,6 +88,7 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
         _if_drained(once, observation, config),
         is_host_connected(observation, config.bridge, found),
         _uplink_port(observation, config.bridge),
+        underlay=underlay_report(observation, config.bridge),
     )
 
 

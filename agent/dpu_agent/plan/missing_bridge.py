@@ -33,8 +33,28 @@ def lacks_uplink(observation: Observation) -> bool:
     return bool(config and observation.ovs and not bridge_state(observation, config.bridge).uplinks)
 
 
+def foreign_uplink_hint(observation: Observation, name: str) -> str:
+    """Return how to put the bridge on the card so that the change survives a reboot."""
+    uplink = "a physical port of the card, a bond of both, or a VLAN of one"
+    unit = _builder(observation).unit
+    if not unit or name != "br-ex":
+        return f"Put {uplink} on the bridge."
+    if unit != _USUAL.unit:
+        return f"{unit} builds the bridge. In its NMState configuration, make the uplink {uplink}, and reboot the DPU."
+    # machine-config-operator: configure-ovs-network.yaml and nodeip-configuration.service.yaml.
+    return (
+        f"At each boot, {unit} rebuilds the bridge on the interface that has the node's address. In NetworkManager, "
+        f"move that address and the default route to {uplink}. Correct NODEIP_HINT in "
+        "/etc/default/nodeip-configuration if it is set, and reboot the DPU."
+    )
+
+
+def _builder(observation: Observation) -> BridgeBuilder:
+    return observation.bridge_builder or (_USUAL if observation.configuration.at_boot else BridgeBuilder())
+
+
 def _missing(observation: Observation, name: str, reason: Reason, message: str) -> DpuProblem:
-    builder = observation.bridge_builder or (_USUAL if observation.configuration.at_boot else BridgeBuilder())
+    builder = _builder(observation)
     log = f"`journalctl -b -u {builder.unit}`"
     if observation.network_setup:
         unit = observation.network_setup

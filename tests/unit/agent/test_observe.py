@@ -22,6 +22,7 @@ from dpu_agent.model.observation import (
     Flavour,
     Flows,
     Interface,
+    IpNetwork,
     Netdev,
     Observation,
     Ovs,
@@ -128,6 +129,9 @@ class Sysfs(Part):
         self.record(f"lag {function}")
         return "switchdev"
 
+    def management_links(self, _functions):
+        return ("oob_net0",)
+
     def network_setup(self):
         self.record("network_setup")
         return ""
@@ -171,6 +175,10 @@ class Links(Part):
     def lent(self, netdev):
         self.record(f"lent {netdev}")
         return netdev == "p0"
+
+    def ip_network(self):
+        self.record("ip_network")
+        return IpNetwork()
 
     def ingress_blocks(self):
         self.record("ingress_blocks")
@@ -515,3 +523,14 @@ def test_dead_flows_are_counted_for_the_cards_open_ports(monkeypatch):
     scene.datapath.failing["ping"] = wrong("It is frozen.")
     assert scene.observe().dead_flows is None
     assert calls == [{"bond0": 4, "c1pf0vf0": 10}]
+
+
+def test_unread_addresses_are_no_fault_of_the_dpu(monkeypatch):
+    scene = Scene()
+    port = OvsPort("p0", (Interface("p0", "system", 1),))
+    host = OvsPort("c1pf0hpf", (Interface("c1pf0hpf", "system", 2),))
+    monkeypatch.setattr(scene.ovsdb, "read", lambda: Ovs((Bridge("br-ex", ports=(port, host)),)))
+    assert scene.observe().ip_network == IpNetwork(management_links=("oob_net0",))
+    scene.links.failing["ip_network"] = wrong("It timed out.")
+    assert scene.observe().ip_network == IpNetwork(error="It timed out.")
+    assert scene.observe().unseen == ()

@@ -14,6 +14,7 @@ from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.events import Events
 from dpu_agent.dpu.netlink.channel import Channel, Message, complete_dump, event_socket
 from dpu_agent.machine import MachineError, Wake, Watch
+from dpu_agent.model.observation import DefaultRoute, IpAddress, IpNetwork
 
 _T = TypeVar("_T")
 
@@ -66,6 +67,9 @@ class KernelLinks:
 
     def carrying(self) -> frozenset[str]:
         return self._query(_carrying)
+
+    def ip_network(self) -> IpNetwork:
+        return self._query(_ip_network)
 
     def lent(self, netdev: str) -> bool:
         # A macvlan adds its MAC address to its parent's filter list, even from another network namespace.
@@ -207,7 +211,7 @@ def _carrying(kernel: Channel) -> frozenset[str]:
     used = {each["index"] for each in complete_dump(kernel, kernel.get_addr) if each["scope"] < _SCOPE_LINK}
     # `get_default_routes` would end the dump at the first datagram that has no default route.
     for route in complete_dump(kernel, lambda: kernel.route("dump")):
-        used.update(default_route(route))
+        used.update(_default_hops(route))
     if not used:
         return frozenset()  # typical at boot; skips the link dump, which is the slowest part
     found = complete_dump(kernel, lambda: kernel.link("dump", ext_mask=_NO_STATISTICS))
@@ -215,13 +219,29 @@ def _carrying(kernel: Channel) -> frozenset[str]:
     return frozenset(links[index].name for index in spread(used, links) if index in links)
 
 
-def default_route(route: Message) -> frozenset[int]:
-    """Return the indexes of a route's output links if it is a default route in the main table."""
+def _ip_network(kernel: Channel) -> IpNetwork:
+    names = dict(socket.if_nameindex())
+    addresses = [
+        IpAddress(names[each["index"]], each.get_attr("IFA_LOCAL"))
+        for each in complete_dump(kernel, lambda: kernel.get_addr(family=socket.AF_INET))
+        if each["scope"] < _SCOPE_LINK and each["index"] in names
+    ]
+    routes = [
+        DefaultRoute(names[index], gateway)
+        for route in complete_dump(kernel, lambda: kernel.route("dump", family=socket.AF_INET))
+        for index, gateway in _default_hops(route).items()
+        if gateway and index in names
+    ]
+    return IpNetwork(tuple(addresses), tuple(routes))
+
+
+def _default_hops(route: Message) -> dict[int, str | None]:
+    """Return a route's gateways by the index of their output link, if it is a default route in the main table."""
     table = route.get_attr("RTA_TABLE") or route["table"]
     if route["dst_len"] or route["type"] != _UNICAST or table != _MAIN:
-        return frozenset()
-    hops = [route.get_attr("RTA_OIF"), *(hop["oif"] for hop in route.get_attr("RTA_MULTIPATH") or ())]
-    return frozenset(index for index in hops if index)
+        return {}
+    hops = [(route.get_attr("RTA_OIF"), route), *((hop["oif"], hop) for hop in route.get_attr("RTA_MULTIPATH") or ())]
+    return {index: hop.get_attr("RTA_GATEWAY") for index, hop in hops if index}
 
 
 def spread(used: Iterable[int], links: Mapping[int, NetworkLink]) -> frozenset[int]:

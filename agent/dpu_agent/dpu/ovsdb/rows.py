@@ -18,6 +18,7 @@ from dpu_agent.model.observation import (
     OWNER,
     Bridge,
     Interface,
+    OvnSettings,
     Ovs,
     OvsPort,
 )
@@ -41,6 +42,17 @@ def ovs(idl: Any) -> Ovs:
         offload_set_under=row.external_ids.get(OFFLOAD_MARK, ""),
         version=_first(_value(row, "ovs_version", []), ""),
         pending=pending,
+        ovn=_ovn_settings(row.external_ids),
+    )
+
+
+def _ovn_settings(external_ids: dict[str, str]) -> OvnSettings:
+    return OvnSettings(
+        encap_ip=external_ids.get("ovn-encap-ip", ""),
+        encap_override=external_ids.get("dpu-encap-override", ""),
+        gateway_interface=external_ids.get("ovn-gw-interface", ""),
+        next_hop=external_ids.get("ovn-gw-nexthop", ""),
+        router_subnet=external_ids.get("ovn-gw-router-subnet", ""),
     )
 
 

@@ -28,7 +28,7 @@ from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes import host_gateway, unread
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION, HOST_ADDRESS_ANNOTATION, annotated
-from dpu_operator.plan.nodes.mapping import MAC_ADDRESS, Assignment, MappedNode, NodeMapping
+from dpu_operator.plan.nodes.mapping import MAC_ADDRESS, Assignment, NodeMapping
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABLE, override_variables
 from dpu_operator.plan.objects import meta, stamp
 from dpu_operator.plan.tenant import ovnkube_conf
@@ -121,7 +121,7 @@ class TenantNetwork:
         """
         node = self._nodes.get(tenant_node, {})
         published = text_at(annotated(node, HOST_ADDRESS_ANNOTATION), "ipv4").partition("/")[0]
-        return published if _unicast(published) else _internal_address(node)
+        return published if _unicast(published) else internal_address(node)
 
     def owner_of(self, address: str) -> str:
         """Return the tenant node that has this address, or ''."""
@@ -172,7 +172,7 @@ def node_env(
     """
     found = NodeEnv({"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta(infra, NODE_ENV)})
     chosen = {
-        dpu: _permitted(dpu, mapped, infra.env_overrides.object, around, found)
+        dpu: _permitted(dpu, mapped.tenant_node, infra.env_overrides.object, around, found)
         for dpu, mapped in sorted(mapping.entries.items())
     }
     found.problems += unread.problems(infra)
@@ -185,7 +185,7 @@ def node_env(
     for dpu, variables in chosen.items():
         mapped = mapping.entries[dpu]
         assignment = mapping.assignments.get(dpu) or Assignment(mapped.tenant_node, mapped.source == MAC_ADDRESS)
-        gateway = gateways.of_host(around.address_of(mapped.tenant_node), _internal_address(nodes.named(dpu)))
+        gateway = gateways.of_host(around.address_of(mapped.tenant_node), internal_address(nodes.named(dpu)))
         if gateway:
             # Separate names, so that the administrator's settings and those in the DPU's OVS take precedence.
             variables |= {"HOST_SUBNET": str(gateway[0]), "HOST_NEXTHOP": str(gateway[1])}
@@ -232,8 +232,13 @@ def _own_network_signals(mapping: NodeMapping, around: TenantNetwork, live: Obj 
     return signals
 
 
+def accepted_overrides(infra: InfraCluster, dpu: str, tenant_node: str, around: TenantNetwork) -> dict[str, str]:
+    """Return the values from env-overrides that are valid for a DPU if it serves this tenant node."""
+    return _permitted(dpu, tenant_node, infra.env_overrides.object, around, NodeEnv({}))
+
+
 def _permitted(
-    dpu: str, mapped: MappedNode, overrides: Obj | None, around: TenantNetwork, found: NodeEnv
+    dpu: str, tenant_node: str, overrides: Obj | None, around: TenantNetwork, found: NodeEnv
 ) -> dict[str, str]:
     """Return one DPU's overrides that are valid in the tenant's network `around`. Add the rejected ones to `found`."""
     good: dict[str, str] = {}
@@ -259,7 +264,7 @@ def _permitted(
             good[name] = value
         else:
             found.problems.append(_rejected(name, dpu, f"to something that is not {PERMITTED[name][1]}"))
-    for name, why in _conflicts(good, mapped, around).items():
+    for name, why in _conflicts(good, tenant_node, around).items():
         del good[name]
         found.problems.append(_rejected(name, dpu, why))
     return good
@@ -274,7 +279,7 @@ def _rejected(name: str, dpu: str, why: str) -> Problem:
     )
 
 
-def _conflicts(good: Mapping[str, str], mapped: MappedNode, around: TenantNetwork) -> dict[str, str]:
+def _conflicts(good: Mapping[str, str], tenant_node: str, around: TenantNetwork) -> dict[str, str]:
     """Return, by variable, why ovnkube would reject a well-formed value or misroute packets with it."""
     wrong: dict[str, str] = {}
     if owner := around.owner_of(good.get("NODE_IP", "")):
@@ -282,10 +287,10 @@ def _conflicts(good: Mapping[str, str], mapped: MappedNode, around: TenantNetwor
     if around.gateway_mode == "local" and int(good.get("GATEWAY_VLANID", "0")):
         wrong["GATEWAY_VLANID"] = "while the tenant's gateway mode is local, in which ovnkube does not support a VLAN"
     subnet = good.get("GATEWAY_ROUTER_SUBNET")
-    host = around.address_of(mapped.tenant_node) if subnet else ""
+    host = around.address_of(tenant_node) if subnet else ""
     if subnet and host and ipaddress.IPv4Address(host) not in ipaddress.IPv4Network(subnet, strict=False):
         # ovnkube: "could not find subnet on DPU matching node IP".
-        wrong["GATEWAY_ROUTER_SUBNET"] = f"to a subnet that does not contain the address {host} of {mapped.tenant_node}"
+        wrong["GATEWAY_ROUTER_SUBNET"] = f"to a subnet that does not contain the address {host} of {tenant_node}"
     elif subnet and (why := _check_nexthop(good.get("GATEWAY_NEXTHOP"), subnet)):
         wrong["GATEWAY_NEXTHOP"] = why
     return wrong
@@ -314,7 +319,7 @@ def _reject_shared_address(chosen: Mapping[str, dict[str, str]], found: NodeEnv)
             found.problems.append(_rejected("NODE_IP", dpu, f"to one address for {', '.join(dpus[:5])}"))
 
 
-def _internal_address(node: Obj | None) -> str:
+def internal_address(node: Obj | None) -> str:
     """Return the node's first internal IPv4 address, or ''."""
     addresses = list_at(node, "status", "addresses")
     internal = (text_at(a, "address") for a in addresses if text_at(a, "type") == "InternalIP")

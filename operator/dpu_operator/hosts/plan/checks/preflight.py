@@ -6,7 +6,7 @@ from dataclasses import replace
 from dpu_operator.hosts.model import Readiness
 from dpu_operator.hosts.plan import drift, machine_config, refusals, steps, take_back, virtual_functions, workloads
 from dpu_operator.hosts.plan.changes import unserved
-from dpu_operator.hosts.plan.checks import card, dpus, features, health_checks, inheritance, pools
+from dpu_operator.hosts.plan.checks import card, dpus, features, health_checks, inheritance, pools, underlay
 from dpu_operator.hosts.plan.checks.placement import Placement
 from dpu_operator.hosts.plan.checks.result import POOL_CHECK, Finding, check, failed, pending, warning
 from dpu_operator.hosts.plan.compose import HostsPlan
@@ -42,6 +42,7 @@ def before_hand_over(
     found = [
         *check("operator", dpus.operator(dpu, readiness), f"The operator runs and serves {dpu.infra.owner}."),
         *check("DPU", dpus.dpu_itself(host, dpu), f"{dpu.name} is ready for its host."),
+        *underlay.checks(host, dpu),
         *dpus.firmware_settings(dpu),
         *check(
             "features",
