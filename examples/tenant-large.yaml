@@ -8,6 +8,8 @@ spec:
   poolName: dpu
   kubeConfigFile: tenant-kubeconfig
   nodeKubeConfigFile: tenant-kubeconfig-dpus
+  # Reject the deletion of this resource and of its namespace while a host is handed over.
+  deletionProtection: Enabled
   maintenance:
     # Empty a host before its DPU reboots, two hosts at a time. Give the DPUs' pool the same maxUnavailable.
     drainHosts: Enabled

@@ -9,6 +9,8 @@ spec:
   poolName: dpu
   kubeConfigFile: tenant-kubeconfig
   nodeKubeConfigFile: tenant-kubeconfig-dpus
+  # Reject the deletion of this resource and of its namespace while a host is handed over.
+  deletionProtection: Enabled
   hostConfig:
     # The bridge that has the uplink on NVIDIA's operating system.
     bridge: ovsbr1

@@ -8,6 +8,7 @@ spec:
   poolName: dpu                               # the MachineConfigPool of the DPUs
   kubeConfigFile: tenant-kubeconfig           # Secrets with the operator's and the DPUs'
   nodeKubeConfigFile: tenant-kubeconfig-dpus  # credentials for the tenant
+  deletionProtection: Enabled                 # no deletion while a host is handed over
   maintenance:
     taintHosts: Enabled                       # no new pods on a host while its DPU is down
   hosts:

@@ -33,7 +33,8 @@ dashboards:
 # Additional environment variables of the operator, such as HTTPS_PROXY and NO_PROXY for image registries.
 env: {}
 
-# A ValidatingAdmissionPolicy that narrows the operator's account. It is installed if the cluster supports it.
+# The ValidatingAdmissionPolicies that narrow the operator's account and enforce spec.deletionProtection. They are
+# installed if the cluster supports them.
 admissionPolicy: true
 
 # A NetworkPolicy that admits connections only to the operator's metrics port.

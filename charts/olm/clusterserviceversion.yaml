@@ -123,6 +123,9 @@ spec:
       - path: maintenance.maxEvictedHosts
         displayName: Hosts that may be emptied that way at once
         x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:number", "urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: deletionProtection
+        displayName: Reject a deletion while hosts are handed over
+        x-descriptors: *choice
       - path: hosts.names
         displayName: Hosts to hand over
         x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:advanced"]

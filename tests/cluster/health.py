@@ -190,7 +190,7 @@ def _release(stage, namespace, name):
     if admin.find(CONFIG, name, namespace) is None:
         return
     patch = SKIP_WAIT if stage.process.alive() else {"metadata": {"finalizers": None}}
-    admin.patch(CONFIG, name, patch, namespace)
+    admin.patch(CONFIG, name, patch | {"spec": {"deletionProtection": None}}, namespace)
     admin.delete(CONFIG, name, namespace)
 
 

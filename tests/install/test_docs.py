@@ -276,7 +276,13 @@ def valid(stage):
     return str(condition["message"]) if condition["status"] == "True" else ""
 
 
+def accept_outage(stage):
+    """Allow a deletion while hosts are still handed over."""
+    stage.lab.infra.admin.patch(CONFIG, "cluster", {"spec": {"deletionProtection": "Disabled"}}, "tenant-1")
+
+
 def remove_tenants(stage, reader):
+    accept_outage(stage)
     stage.lab.tenant.admin.delete("policy/v1/PodDisruptionBudget", "web", SHOP)
     # It returns once the pool's machines have dropped the MachineConfig and each host has its own network.
     with ThreadPoolExecutor() as beside:
@@ -292,6 +298,7 @@ def remove_tenants(stage, reader):
     again(stage, reader)
     stage.wait_condition("MachineConfigApplied", "True")
     stage.lab.mco.pause(POOL)
+    accept_outage(stage)
     reader.shell.run("kubectl delete --wait=false okc cluster -n tenant-1")
     stage.wait(lambda: "the pool is paused" in removing(stage), "the removal to report that the pool is paused")
     reader.run_block("dpu.openshift.io/skip-pool-wait=true")

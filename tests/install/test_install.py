@@ -85,6 +85,25 @@ def test_second_installation_is_rejected(serving):
     assert "cannot be imported into the current release" in refused.stderr
 
 
+def test_uninstall_fails_for_a_protected_tenant(serving):
+    admin = serving.stage.lab.infra.admin
+    admin.patch(CONFIG, "cluster", {"spec": {"deletionProtection": "Enabled"}}, "tenant-1")
+    serving.stage.wait_condition("DeletionProtected", "True")
+
+    refused = serving.helm.run_unchecked(*UNINSTALL, "--timeout=120s")
+    assert refused.returncode == 1
+    assert "PodFailurePolicy" in refused.stderr, "it fails at once, and not by its timeout"
+    assert "deletionTimestamp" not in serving.stage.resource()["metadata"]
+    assert f"apps/v1/Deployment {RELEASE}" in ours(admin)
+
+    serving.helm("rollback", RELEASE, "1", "-n", RELEASE)
+    assert "STATUS: deployed" in serving.helm("status", RELEASE, "-n", RELEASE)
+
+    admin.patch(CONFIG, "cluster", {"spec": {"deletionProtection": "Disabled"}}, "tenant-1")
+    serving.helm(*UNINSTALL, "--timeout=120s")
+    assert admin.list(CONFIG) == []
+
+
 def test_uninstall_waits_for_dpus_and_keeps_crd(serving):
     """The first uninstall is interrupted. The operator stays, and a second uninstall completes the removal."""
     admin, lab = serving.stage.lab.infra.admin, serving.stage.lab

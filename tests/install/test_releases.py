@@ -54,7 +54,8 @@ def install(name, site, reader):
     """Install a release, and prepare its first tenant's file and mapping."""
     release = Release.unpack(name, reader.shell.folder / "earlier")
     release.install(site)
-    reader.run_block("cat > tenant-1.yaml", **{"  maintenance:\n    taintHosts: Enabled\n": ""})
+    newer_fields = "  deletionProtection: Enabled\n  maintenance:\n    taintHosts: Enabled\n"
+    reader.run_block("cat > tenant-1.yaml", **{newer_fields: ""})
     reader.run_block("kubectl annotate node dpu-$i")
     return release
 

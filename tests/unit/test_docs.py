@@ -18,7 +18,7 @@ from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.prerequisites import unchecked_lines
 from dpu_operator.hosts.plan import status_report
 from dpu_operator.model import objects
-from dpu_operator.plan.conditions import host_taints_applied
+from dpu_operator.plan.conditions import deletion_protected, host_taints_applied
 from dpu_operator.plan.conditions import tenant_credentials_valid as credentials
 from dpu_operator.plan.delivery import agent_daemonset
 from dpu_operator.plan.nodes import overrides, variables
@@ -259,7 +259,7 @@ def rendered(tmp_path_factory):
 
 def test_every_condition_is_described(rendered):
     table = re.findall(r"^(?:### |- `)(\w+)", without(page("conditions.md"), "## For Git tools"), re.MULTILINE)
-    optional = (status_report.TYPE, host_taints_applied.TYPE)
+    optional = (status_report.TYPE, host_taints_applied.TYPE, deletion_protected.TYPE)
     assert sorted(table) == sorted([*optional, *(condition["type"] for condition in rendered["conditions"])])
 
 

@@ -123,12 +123,14 @@ class RealNode:
             known = self._containers[meta["uid"]] = self._started(pod)
         before, phase, ready = pod.get("status") or {}, known.phase(), known.ready()
         if (before.get("phase"), is_ready(pod)) != (phase, ready):
-            status = {
+            status: Object = {
                 "phase": phase,
                 "podIP": "127.0.0.1",
                 "hostIP": "127.0.0.1",
                 "conditions": [_condition(ready=ready)],
             }
+            if phase == "Failed" and known.process.process:
+                status["containerStatuses"] = [_exited(pod, known.process.process.exit_code())]
             self._infra.admin.patch("v1/Pod", meta["name"], {"status": status}, meta["namespace"], "status")
 
     def _started(self, pod: Object) -> Container:
@@ -159,6 +161,12 @@ class RealNode:
 def python_path(release: Path) -> str:
     """Return the PYTHONPATH with which PROGRAM is that of another release."""
     return f"{release / 'operator'}:{release / 'shared'}"
+
+
+def _exited(pod: Object, code: int | None) -> Object:
+    """Return the status of the pod's container, from which a Job's podFailurePolicy reads the exit code."""
+    (container,) = pod["spec"]["containers"]
+    return {"name": container["name"], "image": container["image"], "state": {"terminated": {"exitCode": code}}}
 
 
 def _condition(*, ready: bool) -> Object:

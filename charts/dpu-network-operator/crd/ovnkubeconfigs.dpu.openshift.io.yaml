@@ -146,6 +146,13 @@ spec:
                   x-kubernetes-validations:
                   - rule: self.matches('^([a-z0-9-]+([.][a-z0-9-]+)+(:[0-9]+)?|[a-z0-9-]+:[0-9]+|localhost)(/[a-z0-9]+([._-]+[a-z0-9]+)*)*$')
                     message: "allowedImageRepositories must list repositories without a tag or digest: write the registry first, in lower case, for example registry.example.com/ocp4."
+              deletionProtection:
+                type: string
+                enum: [Enabled, Disabled]
+                description: >-
+                  deletionProtection is whether the API server rejects the deletion of this resource, and of its
+                  namespace, while a host is handed over. One of Enabled and Disabled. If it is omitted, such a deletion
+                  only causes a warning. The condition DeletionProtected shows whether it is enforced.
               tenantNamespace:
                 type: string
                 maxLength: 63
@@ -578,6 +585,21 @@ spec:
                           items:
                             type: string
                             maxLength: 253
+              dependentHosts:
+                type: object
+                description: >-
+                  dependentHosts are the hosts that are handed over, or in a hand-over or take-back, by spec.hosts or by
+                  a command. It keeps its value while the tenant can't be read, and once the resource is being deleted.
+                properties:
+                  count:
+                    type: integer
+                    format: int32
+                    minimum: 0
+                    description: count is how many there are.
+                  summary:
+                    type: string
+                    maxLength: 2048
+                    description: summary names the first few, for messages. It is empty if there are none.
               findings:
                 type: object
                 description: >-

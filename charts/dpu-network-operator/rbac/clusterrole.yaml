@@ -31,6 +31,10 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
+# The condition DeletionProtected reports whether policies/deletion.yaml is installed.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
+  verbs: [list, watch]
 # Authenticate and authorize the clients of /metrics.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]

@@ -3,6 +3,8 @@
 ---
 {{ .Files.Get "policies/admission.yaml"
   | replace "serviceaccount:dpu-network-operator:" (printf "serviceaccount:%s:" .Release.Namespace) }}
+---
+{{ .Files.Get "policies/deletion.yaml" }}
 {{- end }}
 {{- if .Values.networkPolicy }}
 ---

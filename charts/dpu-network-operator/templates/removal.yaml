@@ -59,6 +59,11 @@ metadata:
 spec:
   # Helm's --timeout limits the wait. This limits a Job that keeps running after Helm has given up.
   activeDeadlineSeconds: 86400
+  # A protected resource fails the uninstall at once. A retry could delete it later, when that is no longer expected.
+  podFailurePolicy:
+    rules:
+    - action: FailJob
+      onExitCodes: {operator: In, values: [3]}
   template:
     metadata:
       labels:

@@ -13,6 +13,8 @@ spec:
   kubeConfigFile: tenant-kubeconfig
   nodeKubeConfigFile: tenant-kubeconfig-dpus
   poolName: dpu
+  # Reject the deletion of this resource and of its namespace while a host is handed over.
+  deletionProtection: Enabled
   maintenance:
     # A host gets no new pods while its DPU is down.
     taintHosts: Enabled

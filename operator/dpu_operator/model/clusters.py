@@ -322,6 +322,8 @@ class InfraCluster:
     """The MachineConfiguration `cluster`, which determines whether a changed file or unit reboots a machine."""
     namespace_object: Seen
     """The resource's Namespace, whose labels determine which pods it admits."""
+    deletion_policies: Mapping[Ref, Seen]
+    """The admission policies and bindings that enforce `spec.deletionProtection`."""
     live: Mapping[Ref, Obj]
     """The existing objects that the operator might write, regardless of who created them."""
     live_complete: bool

@@ -265,6 +265,8 @@ class TenantPlan:
     certificate_orders: tuple[CertificateOrder, ...] = ()
     claimed_hosts: frozenset[str] = frozenset()
     """The tenant nodes that the DPUs are mapped to, whether or not they can serve them yet."""
+    dependent_hosts: Obj | None = None
+    """The value of `status.dependentHosts`, or None to leave it unchanged."""
     host_work: HostWork | None = None
     """The steps for draining hosts and recreating their pods. None if drains are off and no DPU has rebooted."""
     hosts: HostsReport | None = None

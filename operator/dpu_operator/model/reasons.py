@@ -454,6 +454,13 @@ class Reason(enum.StrEnum):
     TAINT_REFUSED = ("TaintRefused", Course.PERSISTENT,
         "a host's taint has to be added or removed now, but the tenant rejects that", "as for `TaintNotPermitted`")
 
+    # DeletionProtected
+    PROTECTION_ENFORCED = ("ProtectionEnforced", Course.HEALTHY,
+        "the resource and its namespace can't be deleted while a host is handed over")
+    PROTECTION_NOT_ENFORCED = ("ProtectionNotEnforced", Course.PERSISTENT,
+        "an admission policy for `spec.deletionProtection` is missing or unreadable, so a deletion may succeed",
+        "[install the policies](remove.md#protect-a-tenant-from-deletion)")
+
     # HostPodsConnected
     CONNECTED = ("Connected", Course.HEALTHY, "no pod has lost its network with a reboot of its host's DPU")
     NETWORK_LOST = ("NetworkLost", Course.PERSISTENT,

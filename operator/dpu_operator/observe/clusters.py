@@ -23,6 +23,7 @@ from dpu_operator.model.kinds import (
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import scope
 from dpu_operator.observe.bluefield_cards import card_macs
+from dpu_operator.plan.conditions.deletion_protected import POLICIES, POLICY_SELECTOR
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.node_index import indexed
@@ -88,6 +89,7 @@ def infra_cluster(
         configurations=machine_configs,
         disruption_policy=one(source, Ref(MACHINE_CONFIGURATION, None, "cluster")),
         namespace_object=one(source, Ref(NAMESPACE, None, space)),
+        deletion_policies={ref: source[Ref(ref.kind, None, POLICY_SELECTOR)].one(ref.name) for ref in POLICIES},
         live=live,
         live_complete=ours.settled and readable,
         unreadable=tuple(kind.plural for kind, (_, seen) in written.items() if seen is Visibility.FORBIDDEN),

@@ -11,6 +11,7 @@ from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, Condition, Delete, HostsReport, Problem, Step, TenantPlan, Truth
 from dpu_operator.model.prose import counted
 from dpu_operator.model.reasons import Reason
+from dpu_operator.plan import dependent_hosts
 from dpu_operator.plan.cluster_identity import tenant_id, verified
 from dpu_operator.plan.conditions import (
     machine_config_applied,
@@ -130,6 +131,7 @@ def with_layout(
         renewals=token_renewal.renewals(infra, tenant),
         certificate_orders=tuple(node_certificates.orders(infra, tenant, members, layout.mapping)),
         claimed_hosts=layout.mapping.claimed,
+        dependent_hosts=dependent_hosts.build_status(infra, layout.dependent_hosts),
     )
     return planned, situation, evaluation
 

@@ -13,6 +13,7 @@ from dpu_operator.model.fields import text_at
 from dpu_operator.model.image_references import LookupNeeded
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import NodeNote
+from dpu_operator.plan import dependent_hosts
 from dpu_operator.plan.conditions import tenant_credentials_valid
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import is_ours
@@ -42,6 +43,7 @@ class Layout:
     """The desired objects, with the DaemonSet's default update strategy, which a rollout may override."""
     mapping: NodeMapping
     hosts_without_dpu: tuple[str, ...]
+    dependent_hosts: tuple[str, ...] | None
     current: Mapping[str, Assignment]
     """The tenant node of each DPU, as ConfigMap ovnkube-node-env currently has it."""
     remapping: bool
@@ -75,6 +77,7 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     if mtu_hold:
         wanted = dataclasses.replace(wanted, problems=(*wanted.problems, mtu_hold))
     hold = following.hold or mtu_hold or (features.hold if operand(infra) else None)
+    without_dpu = tuple(hosts.without_dpu(infra, tenant, mapping, members))
     return Layout(
         detection=detection,
         features=features,
@@ -82,7 +85,8 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         image=image,
         wanted=pace.unless_held(wanted, hold, infra.namespace),
         mapping=mapping,
-        hosts_without_dpu=tuple(hosts.without_dpu(infra, tenant, mapping, members)),
+        hosts_without_dpu=without_dpu,
+        dependent_hosts=dependent_hosts.find(infra, tenant, mapping, without_dpu),
         current=current,
         remapping=bool(mapping.changing) or mapping.assignments != current,
         mtu_held=mtu_hold is not None,

@@ -28,6 +28,7 @@ def build_status(plan: TenantPlan, *, before: Obj, generation: int, now: dt.date
             "unwell": list(counts.unwell)[:20],
         },
         **({"hosts": hosts} if hosts or "hosts" in before else {}),
+        **({"dependentHosts": plan.dependent_hosts} if plan.dependent_hosts else {}),
         "findings": plan.findings,
         "relatedObjects": [_related(obj) for obj in plan.desired if obj["kind"] in _RELATED_KINDS],
         **{key: bounded(plan.facts.get(key) or before.get(key, ""), limit) for key, limit in _FACTS.items()},

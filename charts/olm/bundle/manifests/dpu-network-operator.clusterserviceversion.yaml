@@ -235,6 +235,15 @@ spec:
         - urn:alm:descriptor:com.tectonic.ui:advanced
         description: maxEvictedHosts is how many hosts may have the effect NoExecute at once, from 1 to 1000. If it is omitted,
           one may.
+      - path: deletionProtection
+        displayName: Reject a deletion while hosts are handed over
+        x-descriptors:
+        - urn:alm:descriptor:com.tectonic.ui:advanced
+        - urn:alm:descriptor:com.tectonic.ui:select:Enabled
+        - urn:alm:descriptor:com.tectonic.ui:select:Disabled
+        description: deletionProtection is whether the API server rejects the deletion of this resource, and of its namespace,
+          while a host is handed over. One of Enabled and Disabled. If it is omitted, such a deletion only causes a warning.
+          The condition DeletionProtected shows whether it is enforced.
       - path: hosts.names
         displayName: Hosts to hand over
         x-descriptors:
@@ -388,6 +397,14 @@ spec:
           - ''
           resources:
           - namespaces
+          verbs:
+          - list
+          - watch
+        - apiGroups:
+          - admissionregistration.k8s.io
+          resources:
+          - validatingadmissionpolicies
+          - validatingadmissionpolicybindings
           verbs:
           - list
           - watch

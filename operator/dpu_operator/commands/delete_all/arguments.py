@@ -9,7 +9,9 @@ _EPILOG = """\
 Run this before uninstalling the operator; `helm uninstall` runs it automatically. The operator must be running, and
 each DPU reboots once. If you interrupt the command, deletions that have started continue.
 
-It first shows which cluster it will change. On a terminal, it prompts for confirmation.
+It first shows which cluster it will change, and warns about hosts that are still handed over. On a terminal, it
+prompts for confirmation. If a resource with such hosts has spec.deletionProtection, it deletes nothing and exits
+with 3.
 
 examples:
   dpu-operator delete-all --infra-kubeconfig infra.kubeconfig

@@ -16,6 +16,8 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.observe import snapshot
+from dpu_operator.plan import dependent_hosts
+from dpu_operator.plan.conditions import deletion_protected
 from dpu_shared import console
 
 PAUSE = 2.0
@@ -25,14 +27,44 @@ _NAMED = 20
 """Maximum number of resources to list before the confirmation prompt."""
 
 
+class _ProtectedError(Exception):
+    """Resources are protected from deletion. Each argument is a line of the message."""
+
+
 def main(options: DeleteOptions) -> int:
-    """Delete all resources, report the progress of each, and return when the last one is gone."""
+    """Delete all resources, report the progress of each, and wait until they are gone. Return 3 if one is protected."""
     access = infra_access(options)
     if found := asyncio.run(_list_once(access)):
         console.show(_describe_deletion(access, found))
+        console.warn(*_outage_warnings(found))
         require_confirmation("Delete?", yes=is_unattended(yes=options.yes))
-    console.show(asyncio.run(_delete_all(access, options.operator)))
+    try:
+        console.show(asyncio.run(_delete_all(access, options.operator)))
+    except _ProtectedError as error:
+        console.warn(*error.args)
+        return 3
     return 0
+
+
+def _outage_warnings(found: Sequence[Obj]) -> list[str]:
+    return [
+        f"Deleting {full_name(config)} takes the pod network from {hosts}. Take the hosts back, as docs/remove.md "
+        "describes."
+        for config in found
+        if (hosts := dependent_hosts.recorded(config)) and not deletion_protected.is_requested(config)
+    ]
+
+
+def _require_unprotected(found: Sequence[Obj]) -> None:
+    """Check all resources before the first is deleted. This also works in a cluster without the admission policies."""
+    protected = [
+        f"{full_name(config)} is protected from deletion, because it provides the network of {hosts}."
+        for config in found
+        if (hosts := dependent_hosts.recorded(config)) and deletion_protected.is_requested(config)
+    ]
+    if protected:
+        hint = "Take the hosts back first, or set spec.deletionProtection to Disabled to accept their outage."
+        raise _ProtectedError(*protected, hint)
 
 
 def _describe_deletion(access: Access, found: Sequence[Obj]) -> str:
@@ -55,6 +87,7 @@ async def _delete_all(access: Access, operator: str | None) -> str:
 
     Raises:
         UserError: the cluster is unreachable or rejects a request.
+        _ProtectedError: a resource with `spec.deletionProtection` has hosts.
 
     """
     shown: dict[str, str] = {}
@@ -70,6 +103,7 @@ async def _delete_all(access: Access, operator: str | None) -> str:
                         "deleted."
                     )
                 else:
+                    _require_unprotected(found)
                     await _delete(cluster, found)
                     idle = sure and leader is None
                     waiting = {full_name(config): _progress_message(config, idle=idle) for config in found}

@@ -21,6 +21,7 @@ from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, infra_
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.pools import MachineConfigPools
 from dpu_operator.observe.watches.running import RunningConfigurations
+from dpu_operator.plan.conditions.deletion_protected import POLICY_KINDS, POLICY_SELECTOR
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.partial.layout_inputs import is_routine
@@ -30,7 +31,7 @@ LISTS_AT_ONCE = 3
 
 
 class InfraWatches:
-    """Watches Nodes, namespaces, pools and infra's own ovnkube-node.
+    """Watches Nodes, namespaces, pools, the deletion policies and infra's own ovnkube-node.
 
     Args:
         cluster: the API server.
@@ -72,6 +73,10 @@ class InfraWatches:
             keep=namespace,
             on_change=lambda space: on_namespace(name_of(space)) if space else on_change(),
         )
+        for kind in POLICY_KINDS:
+            self.watches.add(
+                Ref(kind, None, ""), labels=POLICY_SELECTOR, optional=True, on_change=lambda _: on_change()
+            )
         self._running = RunningConfigurations(self._nodes_now, self.nodes.journal)
         self.pools: MachineConfigPools | None = None
         if delivery == MACHINE_CONFIG:  # on OpenShift

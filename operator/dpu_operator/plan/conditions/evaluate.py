@@ -7,6 +7,7 @@ from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import (
+    deletion_protected,
     drain_gate_ready,
     host_drain_proceeds,
     host_pods_connected,
@@ -71,6 +72,8 @@ def evaluate(situation: Situation) -> Evaluation:
         conditions.append(host_taints_applied.condition(infra, tenant, taints))
     if any(record.fact(Subject.PODS) for record in health):
         conditions.append(host_pods_connected.condition(health))
+    if deletion_protected.is_requested(infra.config):
+        conditions.append(deletion_protected.condition(infra))
     serving = ovnkube_ready.ready_pods(situation.daemon_set, infra.owner, situation.waits)
     overall = summary.summary(conditions, infra.conditions, infra.now, serving=serving, records=health)
     return Evaluation((*conditions, *overall), health, findings, taints)

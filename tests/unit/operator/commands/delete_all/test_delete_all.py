@@ -170,3 +170,34 @@ def test_api_failure_exits_1_with_a_hint(capsys, infra, failure):
     code, _, err = run(capsys, "delete-all")
     assert code == 1
     assert is_error_with_hint(err)
+
+
+def set_hosts(infra, summary, protection):
+    change = {"spec": {"deletionProtection": protection}, "status": {"dependentHosts": {"summary": summary}}}
+    infra.patch_now(Ref(OVN_KUBE_CONFIG, "tenant-2", "cluster"), change)
+
+
+def test_warns_about_served_hosts(capsys, infra):
+    set_hosts(infra, "dpu-host-0", None)
+    code, _, err = run(capsys, "delete-all")
+    assert code == 0
+    assert "Deleting tenant-2/cluster takes the pod network from dpu-host-0." in err
+
+
+def test_one_protected_resource_keeps_all(capsys, infra):
+    set_hosts(infra, "dpu-host-0", "Enabled")
+    code, _, err = run(capsys, "delete-all", "--yes")
+    assert (code, infra.written()) == (3, [])
+    assert "tenant-2/cluster is protected from deletion" in err
+
+
+def test_protected_resource_without_hosts_is_deleted(capsys, infra):
+    set_hosts(infra, "", "Enabled")
+    code, _, err = run(capsys, "delete-all")
+    assert (code, err) == (0, "")
+
+
+def test_protection_does_not_hold_another_installation(capsys, infra):
+    set_hosts(infra, "dpu-host-0", "Enabled")
+    infra.put(held("olm/dpu-network-operator-5d8-x2x/1"))
+    assert run(capsys, "delete-all", "--operator", OURS)[0] == 0
