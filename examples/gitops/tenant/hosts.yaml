@@ -51,6 +51,16 @@ spec:
         overwrite: true
         contents:
           source: "data:;base64,IyBvdm5rdWJlIGNvbmZpZ3VyZXMgdGhlc2UuIE5ldHdvcmtNYW5hZ2VyIHdvdWxkIGFzayBhIERIQ1Agc2VydmVyIGZvciB0aGVpciBhZGRyZXNzZXMuCltkZXZpY2Utb3ZuLWs4c10KbWF0Y2gtZGV2aWNlPWludGVyZmFjZS1uYW1lOm92bi1rOHMtKgptYW5hZ2VkPTAK"
+      - path: /etc/nftables/dpu-host-firewall.nft
+        mode: 420
+        overwrite: true
+        contents:
+          source: "data:;base64,IyBUaGUgbWFjaGluZSBjb25maWcgc2VydmVyIGhhbmRzIG91dCB0aGUgcHVsbCBzZWNyZXQgYW5kIGJvb3RzdHJhcCBjcmVkZW50aWFscy4gT3BlblNoaWZ0J3Mgb3Zua3ViZSBibG9ja3MgaXRzIHBvcnRzCiMgb24gb3RoZXIgbm9kZXMsIGJ1dCBub3QgaW4gZHB1LWhvc3QgbW9kZSAoZ28tY29udHJvbGxlci9wa2cvbm9kZS9PQ1BfSEFDS1MuZ28gaW4gb3BlbnNoaWZ0L292bi1rdWJlcm5ldGVzKS4KYWRkIHRhYmxlIGluZXQgZHB1X2hvc3QKZmx1c2ggdGFibGUgaW5ldCBkcHVfaG9zdAoKdGFibGUgaW5ldCBkcHVfaG9zdCB7CiAgY2hhaW4gbWFjaGluZV9jb25maWdfc2VydmVyIHsKICAgICMgT25seSBhIGNvbm5lY3Rpb24ncyBmaXJzdCBwYWNrZXQsIHNvIHRoYXQgYSBjbGllbnQgd2hvc2Ugc291cmNlIHBvcnQgaXMgb25lIG9mIHRoZXNlIHN0aWxsIGdldHMgaXRzIHJlcGxpZXMuCiAgICB0Y3AgZHBvcnQgeyAyMjYyMywgMjI2MjQgfSB0Y3AgZmxhZ3MgJiAoZmluIHwgc3luIHwgcnN0IHwgYWNrKSA9PSBzeW4gcmVqZWN0CiAgfQogIGNoYWluIG91dHB1dCB7CiAgICB0eXBlIGZpbHRlciBob29rIG91dHB1dCBwcmlvcml0eSBmaWx0ZXI7IHBvbGljeSBhY2NlcHQ7CiAgICBqdW1wIG1hY2hpbmVfY29uZmlnX3NlcnZlcgogIH0KICBjaGFpbiBmb3J3YXJkIHsKICAgIHR5cGUgZmlsdGVyIGhvb2sgZm9yd2FyZCBwcmlvcml0eSBmaWx0ZXI7IHBvbGljeSBhY2NlcHQ7CiAgICBqdW1wIG1hY2hpbmVfY29uZmlnX3NlcnZlcgogIH0KfQo="
+      - path: /usr/local/bin/dpu-host-rebind
+        mode: 493
+        overwrite: true
+        contents:
+          source: "data:;base64,IyEvYmluL2Jhc2gKIyBLZWVwcyBiaW5kaW5nIHRoZSBob3N0J3MgQmx1ZUZpZWxkIHBvcnRzIHRoYXQgaGF2ZSBubyBkcml2ZXIuCiMKIyBBIHBvcnQgd29ya3Mgb25seSBvbmNlIGl0cyBEUFUgaGFzIHNldCB1cCB0aGUgZXN3aXRjaC4gQXQgYm9vdCwgbWx4NV9jb3JlIHdhaXRzIDEyMCBzZWNvbmRzIGZvciB0aGF0LCBhbmQgdGhlIGtlcm5lbAojIG5ldmVyIHByb2JlcyBhZ2FpbiAoTGludXggNi4xMiwgbWx4NS9jb3JlOiBtbHg1X2Z1bmN0aW9uX2VuYWJsZSBpbiBtYWluLmMsIGFuZCBsaWIvdG91dC5jKS4Kc2V0IC11CnNob3B0IC1zIG51bGxnbG9iCgpyZWFkb25seSBEUklWRVI9L3N5cy9idXMvcGNpL2RyaXZlcnMvbWx4NV9jb3JlCnJlYWRvbmx5IElOVEVSVkFMPTEwCgojIFRoZSBwaHlzaWNhbCBmdW5jdGlvbnMgb2YgQmx1ZUZpZWxkLTIgYW5kIC0zLiBWaXJ0dWFsIGZ1bmN0aW9ucyBoYXZlIGFub3RoZXIgSUQsIGFuZCBiZWxvbmcgdG8gdGhlIFNSLUlPViBkYWVtb24uCmlzX2JsdWVmaWVsZF9wb3J0KCkgewogIGxvY2FsIHZlbmRvciBkZXZpY2UKICByZWFkIC1yIHZlbmRvciA8IiQxL3ZlbmRvciIgfHwgcmV0dXJuCiAgcmVhZCAtciBkZXZpY2UgPCIkMS9kZXZpY2UiIHx8IHJldHVybgogIFtbICIke3ZlbmRvcn06JHtkZXZpY2V9IiA9PSAweDE1YjM6MHhhMmQ2IHx8ICIke3ZlbmRvcn06JHtkZXZpY2V9IiA9PSAweDE1YjM6MHhhMmRjIF1dCn0KCiMgQSBmdW5jdGlvbiB3aXRoIGFuIG92ZXJyaWRlIGlzIHRoZSBhZG1pbmlzdHJhdG9yJ3MsIHdobyBtYXkgaGF2ZSByZXNlcnZlZCBpdCBmb3IgdmZpby1wY2ksIGZvciBleGFtcGxlLgpoYXNfb3ZlcnJpZGUoKSB7CiAgbG9jYWwgb3ZlcnJpZGUKICByZWFkIC1yIG92ZXJyaWRlIDwiJDEvZHJpdmVyX292ZXJyaWRlIgogIFtbIC1uICIke292ZXJyaWRlOi19IiAmJiAiJHtvdmVycmlkZX0iICE9ICIobnVsbCkiIF1dCn0KCmJpbmRfcG9ydHMoKSB7CiAgbG9jYWwgcGF0aCBhZGRyZXNzCiAgZm9yIHBhdGggaW4gL3N5cy9idXMvcGNpL2RldmljZXMvKjsgZG8KICAgIFtbIC1lICIke3BhdGh9L2RyaXZlciIgXV0gJiYgY29udGludWUKICAgIGlzX2JsdWVmaWVsZF9wb3J0ICIke3BhdGh9IiB8fCBjb250aW51ZQogICAgaGFzX292ZXJyaWRlICIke3BhdGh9IiAmJiBjb250aW51ZQoKICAgIGFkZHJlc3M9JHtwYXRoIyMqL30KICAgICMgVGhlIHdyaXRlIGJsb2NrcyB3aGlsZSB0aGUgZHJpdmVyIHdhaXRzIGZvciB0aGUgRFBVLgogICAgaWYgZWNobyAiJHthZGRyZXNzfSIgPiIke0RSSVZFUn0vYmluZCI7IHRoZW4KICAgICAgZWNobyAiQm91bmQgJHthZGRyZXNzfSB0byBtbHg1X2NvcmUuIgogICAgZWxzZQogICAgICBlY2hvICJtbHg1X2NvcmUgY291bGQgbm90IGJpbmQgJHthZGRyZXNzfS4gQ2hlY2sgdGhhdCBpdHMgRFBVIGFuZCB0aGUgYWdlbnQgdGhlcmUgYXJlIHJ1bm5pbmcuIFJldHJ5aW5nLiIKICAgIGZpCiAgZG9uZQp9CgojIE5vdGhpbmcgc2lnbmFscyB0aGF0IHRoZSBEUFUgaXMgcmVhZHkgdG8gYSBob3N0IHdpdGhvdXQgYSBkcml2ZXIsIHNvIHBvbGwuCndoaWxlIHRydWU7IGRvCiAgIyB1ZGV2IGxvYWRzIHRoZSBtb2R1bGUsIHVubGVzcyB0aGUgYWRtaW5pc3RyYXRvciBoYXMgYmxvY2tlZCBpdC4KICBpZiBbWyAtZCAiJHtEUklWRVJ9IiBdXTsgdGhlbgogICAgYmluZF9wb3J0cwogIGZpCiAgc2xlZXAgIiR7SU5URVJWQUx9Igpkb25lCg=="
     systemd:
       units:
       - name: mtu-migration.service
@@ -121,6 +131,40 @@ spec:
             # Open vSwitch runs on this host's DPU. The condition is never true.
             [Unit]
             ConditionPathExists=!/
+      - name: dpu-host-firewall.service
+        enabled: true
+        contents: |
+          [Unit]
+          Description=Reject connections to the machine config server
+          # If an administrator uses nftables.service, its start, restart and reload can flush all tables.
+          After=nftables.service
+          PartOf=nftables.service
+          ReloadPropagatedFrom=nftables.service
+          Before=kubelet.service
+
+          [Service]
+          Type=oneshot
+          RemainAfterExit=yes
+          ExecStart=/usr/sbin/nft -f /etc/nftables/dpu-host-firewall.nft
+          ExecReload=/usr/sbin/nft -f /etc/nftables/dpu-host-firewall.nft
+
+          [Install]
+          WantedBy=multi-user.target
+      - name: dpu-host-rebind.service
+        enabled: true
+        contents: |
+          # This unit must not wait for the network, which may depend on it. It holds up no other unit either, so that a host
+          # with its address on another card boots while its DPU is down.
+          [Unit]
+          Description=Bind BlueField ports whose DPU was not ready at boot
+
+          [Service]
+          ExecStart=/usr/local/bin/dpu-host-rebind
+          Restart=always
+          RestartSec=10
+
+          [Install]
+          WantedBy=multi-user.target
 ---
 apiVersion: k8s.cni.cncf.io/v1
 kind: NetworkAttachmentDefinition

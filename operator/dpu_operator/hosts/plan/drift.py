@@ -1,13 +1,13 @@
 """Finds what is missing from the preparation of hosts, who may write it, and how the administrator does that."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
 from dpu_operator.hosts.model import HostSide
-from dpu_operator.hosts.plan import virtual_functions
+from dpu_operator.hosts.plan import host_services, tenant_objects, virtual_functions
 from dpu_operator.hosts.plan.changes import NeededChange, changes
 from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.host_state import network_label
-from dpu_operator.hosts.plan.names import HOSTS_REF, SHARED
+from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL, SHARED
 from dpu_operator.model.kinds import NODE, SRIOV_POLICY
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import listed
@@ -19,7 +19,21 @@ from dpu_operator.plan.tenant.topology import detect
 def missing(prepared: HostsPlan, hosts: Collection[str], side: HostSide) -> list[NeededChange]:
     """Return the changes that these hosts need. The labels of shared objects are not among them."""
     found = changes(prepared.objects_for(hosts), side.live)
+    if tenant_objects.lacks_only_services(side.live.get(MACHINE_CONFIG_REF)):
+        # The update reboots all hosts, so the administrator chooses its time. `recommended` reports it.
+        found = tuple(each for each in found if each.ref != MACHINE_CONFIG_REF)
     return [each for each in found if each.ref.kind == NODE or not each.only_labels]
+
+
+def recommended(side: HostSide, *, by_operator: bool) -> Iterator[str]:
+    """Yield a message for each update that hosts should get, but can be served without."""
+    if tenant_objects.lacks_only_services(side.live.get(MACHINE_CONFIG_REF)):
+        remedy = apply_manifests(side) if by_operator else "Run `dpu-operator hosts prepare`."
+        yield (
+            f"{MACHINE_CONFIG_REF} lacks {listed(host_services.UNITS)}. So pods with a host's network can reach the "
+            f"machine config server, and a host that boots before its DPU stays offline. {remedy} That reboots the "
+            f"hosts in MachineConfigPool {POOL}."
+        )
 
 
 def is_writable(ref: Ref) -> bool:

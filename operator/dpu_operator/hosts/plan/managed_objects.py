@@ -7,7 +7,7 @@ from dpu_operator.hosts.plan import impersonation, steps
 from dpu_operator.hosts.plan.changes import NeededChange
 from dpu_operator.hosts.plan.checks import inheritance
 from dpu_operator.hosts.plan.checks.result import Finding, failed, warning
-from dpu_operator.hosts.plan.drift import describe, is_writable, missing
+from dpu_operator.hosts.plan.drift import describe, is_writable, missing, recommended
 from dpu_operator.hosts.plan.host_state import is_tainted
 from dpu_operator.hosts.plan.machine_config import WORKER_POOL
 from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
@@ -46,6 +46,7 @@ def plan(seen: Observation, found: SpecDiff) -> ManagedObjects:
     if hosts and all(each.ref != SRIOV_CONFIG_REF for each in drift):
         writes += [each for each in missing(seen.plan, hosts, side) if is_writable(each.ref)]
     shared = [*(failed(describe(each, side)) for each in drift), *inheritance.kubelet_configs(side, WORKER_POOL)]
+    shared += map(warning, recommended(side, by_operator=True))
     obstacles = [each for each in seen.plan.obstacles if each.node or not seen.plan.objects]
     lines = {
         host: _lines([*shared, *(warning(each.message) for each in obstacles if each.node in ("", host))])

@@ -3,6 +3,7 @@
 import json
 import re
 
+from dpu_operator.hosts.plan import host_services
 from dpu_operator.hosts.plan.names import (
     ATTACHMENT_REF,
     DEFAULT_NETWORK_REF,
@@ -22,6 +23,7 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import FIELD_MANAGER, RESOURCE_ANNOTATION, Ref
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import IGNITION_VERSION, ROLE_LABEL, TreeFile, file_entry
+from dpu_operator.plan.diff import differences
 from dpu_operator.plan.objects import PART_OF_LABEL
 
 RESOURCE_KEY = "mgmt-port-resource-name"
@@ -49,7 +51,22 @@ def pool() -> Obj:
 
 
 def no_open_vswitch() -> Obj:
-    """Return the MachineConfig that leaves Open vSwitch to the DPU.
+    """Return the hosts' MachineConfig."""
+    config = _switch_off_config()
+    config["storage"]["files"] += host_services.files()
+    config["systemd"]["units"] += host_services.units()
+    meta = _meta(MACHINE_CONFIG_REF)
+    meta["labels"][ROLE_LABEL] = POOL
+    return _object(MACHINE_CONFIG_REF, meta, spec={"config": config})
+
+
+def lacks_only_services(live: Obj | None) -> bool:
+    """Return whether the hosts' MachineConfig is that of release 0.4.0, with which a host can still be served."""
+    return not any(differences(_switch_off_config(), dig(live, "spec", "config"), "spec.config"))
+
+
+def _switch_off_config() -> Obj:
+    """Return the Ignition configuration that leaves Open vSwitch to the DPU.
 
     ovnkube on a host reads the address of the card's port, which `ovs-configuration.service` would move to a bridge.
     Other units fail without Open vSwitch, or wait for it indefinitely while the kubelet waits for them. They come from
@@ -73,14 +90,11 @@ def no_open_vswitch() -> Obj:
         {"name": "wait-for-br-ex-up.service", "enabled": False},
         {"name": "wait-for-ipsec-connect.service"},
     ]
-    meta = _meta(MACHINE_CONFIG_REF)
-    meta["labels"][ROLE_LABEL] = POOL
-    config = {
+    return {
         "ignition": {"version": IGNITION_VERSION},
         "storage": {"files": [file_entry(_NETWORK_MANAGER, TreeFile(0o644, _UNMANAGED_DEVICES))]},
         "systemd": {"units": [unit | {"dropins": dropins} for unit in units]},
     }
-    return _object(MACHINE_CONFIG_REF, meta, spec={"config": config})
 
 
 def sriov_config(live: Obj | None, *, keep_firmware_plugin: bool = False) -> Obj:

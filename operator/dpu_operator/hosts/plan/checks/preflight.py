@@ -32,6 +32,9 @@ def before_hand_over(
     basics = check("tenant", tenant, "The tenant supports hosts with DPUs.")
     if basics[0].result is CheckResult.OK:
         basics += check("preparation", preparation(host, dpu, plan), f"The tenant is prepared for {name}.")
+    if not host.by_operator:  # the operator reports these as drift, which ends with the update
+        updates = drift.recommended(host.side, by_operator=False)
+        basics += [CheckLine("preparation", CheckResult.WARNING, message) for message in updates]
     if host.has_left_own_network and is_in_transition(host.node):
         basics = _as_warnings(basics)
     if dpu and name in HostsSettings.from_spec(dpu.infra.spec).take_back:

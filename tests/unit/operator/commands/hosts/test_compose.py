@@ -121,7 +121,9 @@ def test_machine_config_is_valid_and_only_for_hosts(clusters):
     assert verify(config) == ()
     assert config["metadata"]["labels"]["machineconfiguration.openshift.io/role"] == "dpu-host"
     units = {unit["name"]: unit for unit in config["spec"]["config"]["systemd"]["units"]}
-    assert not any(unit.get("enabled") or unit.get("mask") for unit in units.values())
+    enabled = [name for name, unit in units.items() if unit.get("enabled")]
+    assert enabled == ["dpu-host-firewall.service", "dpu-host-rebind.service"]
+    assert not any(unit.get("mask") for unit in units.values())
 
 
 def test_pool_leaves_max_unavailable_to_the_administrator(clusters):
