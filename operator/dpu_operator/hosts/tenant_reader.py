@@ -2,10 +2,11 @@
 
 from collections import defaultdict
 from collections.abc import Mapping
+from dataclasses import replace
 
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.impersonation import ROLE_REF
-from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, HOSTS_REF, POOL_REF, SINGLE
+from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, HOSTS_REF, OFFLOAD_REF, POOL_REF, SINGLE
 from dpu_operator.hosts.plan.virtual_functions import NAMESPACE_LABEL
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
@@ -102,7 +103,7 @@ async def read_tenant(
     configs = found[_KUBELET_CONFIGS]
     live = {Ref(ref.kind, ref.namespace, name_of(obj)): obj for ref, each in found.items() for obj in each.objects}
     return HostSide(
-        tenant=tenant,
+        tenant=replace(tenant, offload_config=live.get(OFFLOAD_REF)),
         infrastructure=found[_INFRASTRUCTURE].one("cluster").object,
         pools=found[POOLS].objects,
         cards=found[CARDS].objects,

@@ -211,6 +211,8 @@ class TenantCluster:
     """Whether the operator's watch of those networks was denied."""
     multicast_namespaces: tuple[str, ...] | None = None
     """The namespaces that have multicast enabled, or None if they have not been read."""
+    offload_config: Obj | None = None
+    """ConfigMap hardware-offload-config. It is read only to move hosts, which comes with the permission for it."""
     writes_throttled: bool = False
     """Whether the tenant has caused so many writes in infra that further ones are delayed."""
     unidentified: bool = False

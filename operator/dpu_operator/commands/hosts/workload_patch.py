@@ -10,7 +10,7 @@ from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.options import WorkloadOptions
 from dpu_operator.hosts.plan.host_state import FULL_OVNKUBE
-from dpu_operator.hosts.plan.names import ADMISSION, MANAGER
+from dpu_operator.hosts.plan.names import ADMISSION, MANAGER, OFFLOAD_REF
 from dpu_operator.hosts.plan.virtual_functions import (
     PRIMARY_LABEL,
     Label,
@@ -113,7 +113,8 @@ async def _served_label(cluster: Cluster) -> Label:
     for_hosts, for_workers = [
         (await once.seen(cluster, Ref(DAEMON_SET, None, name))).object for name in (HOST_OVNKUBE, FULL_OVNKUBE)
     ]
-    label = as_label(find_host_label(for_hosts, for_workers))
+    offload_config = await once.seen(cluster, OFFLOAD_REF)
+    label = as_label(find_host_label(for_hosts, for_workers, offload_config.object))
     if for_workers is None:
         console.warn(f"DaemonSet {FULL_OVNKUBE} can't be read, so the hosts' label is assumed to be {label[0]}.")
     return label

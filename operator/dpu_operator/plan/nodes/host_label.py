@@ -40,6 +40,7 @@ _HOSTS_COMMAND_SINCE = (4, 20)
 CPU_LABELS = re.compile(r"feature\.node\.kubernetes\.io/(cpu|kernel)-|[a-z-]+\.node\.kubevirt\.io/")
 """The labels that the operator does not keep. Node Feature Discovery and KubeVirt put hundreds on each Node."""
 _RENDERED_FOR_HOSTS = re.compile(r"rendered-dpu-host(-[0-9a-f]+)?")
+_LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 _BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 
 
@@ -70,23 +71,37 @@ def is_for_hosts(rendered_config: str) -> bool:
 
 def dpu_host_label(tenant: TenantCluster) -> Obj:
     """Return the node affinity expression that selects the tenant's DPU hosts."""
-    return find_host_label(tenant.object(TenantKey.DPU_HOST_DAEMON_SET), tenant.object(TenantKey.NODE_DAEMON_SET))
+    for_hosts = tenant.object(TenantKey.DPU_HOST_DAEMON_SET)
+    for_workers = tenant.object(TenantKey.NODE_DAEMON_SET)
+    return find_host_label(for_hosts, for_workers, tenant.offload_config)
 
 
-def find_host_label(for_hosts: Obj | None, for_workers: Obj | None) -> Obj:
+def find_host_label(for_hosts: Obj | None, for_workers: Obj | None, offload_config: Obj | None) -> Obj:
     """Return the node affinity expression for DPU hosts, given the tenant's two ovnkube DaemonSets.
 
     The label is configurable (ConfigMap openshift-network-operator/hardware-offload-config), so it is taken from the
     first expression of DaemonSet ovnkube-node-dpu-host that requires a label. That DaemonSet exists only once there is
-    a host. Until then, it is the first label that ovnkube-node excludes.
+    a host. Until then, it is the first label that ovnkube-node excludes, with the value from the ConfigMap.
     """
     for expression in _affinity(for_hosts):
         if text_at(expression, "operator") in ("Exists", "In") and text_at(expression, "key"):
             return expression
     for expression in _affinity(for_workers):
         if text_at(expression, "operator") == "DoesNotExist" and text_at(expression, "key"):
-            return {"key": text_at(expression, "key"), "operator": "Exists"}
-    return {"key": DPU_HOST_LABEL, "operator": "Exists"}
+            return _with_configured_value(text_at(expression, "key"), offload_config)
+    return _with_configured_value(DPU_HOST_LABEL, offload_config)
+
+
+def _with_configured_value(key: str, offload_config: Obj | None) -> Obj:
+    """Return the expression that the network operator will render for this key.
+
+    It excludes a node from ovnkube-node by the key alone, but counts it as a host only if the value matches too. It
+    ignores an invalid label (`bootstrapOVNConfig` in cluster-network-operator's pkg/network/ovn_kubernetes.go).
+    """
+    configured_key, _, value = text_at(offload_config, "data", "dpu-host-mode-label").partition("=")
+    if configured_key == key and _LABEL_VALUE.fullmatch(value):
+        return {"key": key, "operator": "In", "values": [value]}
+    return {"key": key, "operator": "Exists"}
 
 
 def as_label(expression: Obj) -> tuple[str, str]:
