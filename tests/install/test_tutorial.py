@@ -19,9 +19,11 @@ from tests.cluster.test_hosts import apply_change_when_permitted
 from tests.cluster.test_spec_hosts import simulated_probes
 from tests.install.test_docs import reader, stage
 from tests.unit.docpages import blocks, page, without
+from tools.lab import system_pods
 from tools.lab.hosts import sriov_operator
 from tools.lab.lab import DPUS
 from tools.lab.tenant.credentials import HOSTS
+from tools.programs.waiting import eventually
 
 __all__ = ["reader", "stage"]
 
@@ -62,6 +64,27 @@ def new_agents(stage):
     agents.result()
 
 
+@pytest.fixture
+def own_pods(stage):
+    """Give both clusters OpenShift's own pods, with replicas on DPUs and on hosts. They must work in the end."""
+    infra = stage.lab.infra.admin
+    tenant = stage.lab.tenant.admin
+    reserved = {"spec": {"taints": [{"key": "node-role.kubernetes.io/master", "effect": "NoSchedule"}]}}
+    for name in ("master-0", "master-1", "master-2"):
+        tenant.patch("v1/Node", name, reserved)
+    for cluster in (infra, tenant):
+        system_pods.install(cluster)
+    system_pods.start_dns_pods(tenant)
+    stage.wait(lambda: all(map(system_pods.are_scheduled, (infra, tenant))), "the clusters' own pods to have nodes")
+    stage.wait(lambda: not system_pods.problems(infra), "the infra cluster's own pods to run")
+
+    def problems():
+        return "\n".join([*system_pods.problems(infra), *system_pods.problems(tenant)])
+
+    yield
+    eventually(lambda: not problems(), "the clusters' own pods to work", on_timeout=problems)
+
+
 @pytest.mark.parametrize(
     ("shown", "result"), [("a b\nc", True), ("a … c", True), ("…\nc", True), ("a b", False), ("", False), ("c…", False)]
 )
@@ -69,6 +92,7 @@ def test_only_marked_output_may_be_left_out(shown, result):
     assert matches(shown, "a   b\nc\n") is result
 
 
+@pytest.mark.usefixtures("own_pods")
 def test_tutorial_prints_what_it_shows(stage, reader):
     shell, tenant = reader.shell, stage.lab.tenant.admin
     shutil.copy(stage.lab.infra.direct_kubeconfig, shell.folder / "infra-admin.kubeconfig")

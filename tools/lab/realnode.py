@@ -16,9 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
+from tools.lab import system_pods
 from tools.lab.cluster.client import ApiError, Object, is_ready
 from tools.lab.cluster.controlplane import ControlPlane
-from tools.lab.kubelets import simulated_nodes
+from tools.lab.kubelets import kubelet, simulated_nodes
 from tools.lab.operator_run import Account, OperatorProcess, operator_environment
 from tools.programs.ports import free_port
 
@@ -112,6 +113,9 @@ class RealNode:
                         raise
 
     def _sync_pod(self, pod: Object) -> None:
+        if pod["spec"]["containers"][0]["image"] == system_pods.IMAGE:
+            kubelet.sync_pod(self._infra.admin, pod)
+            return
         meta = pod["metadata"]
         known = self._containers.get(meta["uid"])
         if meta.get("deletionTimestamp"):

@@ -36,11 +36,8 @@ class Failure:
 
 def report_pod(api: Client, pod: Object, failure: Failure | None) -> None:
     """Record why a pod is not ready, or that nothing is wrong with it, and write its status."""
-    mark = json.dumps(asdict(failure)) if failure else None
     with _unless_outdated():
-        if annotations_of(pod).get(_FAILURE) != mark:
-            pod = api.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {_FAILURE: mark}}}, namespace_of(pod))
-        sync_pod(api, pod)
+        sync_pod(api, _mark(api, pod, failure))
 
 
 def sync_pod(api: Client, pod: Object) -> None:
@@ -56,7 +53,10 @@ def sync_pod(api: Client, pod: Object) -> None:
         started: Object = {}
         if "startTime" not in status:
             pod = faults.inherit(api, pod)
-            started = _start(api, pod)
+            node = api.get("v1/Node", pod["spec"]["nodeName"])
+            if _gets_no_network(pod, node):
+                pod = _mark(api, pod, Failure("the CNI plugin of a DPU rejects every pod"))
+            started = _start(pod, node)
         if change := started | _status_change(pod):
             # With the version, a status that was decided on an outdated pod is rejected.
             patch = {"metadata": {"resourceVersion": pod["metadata"]["resourceVersion"]}, "status": change}
@@ -97,8 +97,21 @@ def _unless_outdated() -> Iterator[None]:
             raise
 
 
-def _start(api: Client, pod: Object) -> Object:
-    addresses = api.get("v1/Node", pod["spec"]["nodeName"])["status"].get("addresses") or []
+def _mark(api: Client, pod: Object, failure: Failure | None) -> Object:
+    mark = json.dumps(asdict(failure)) if failure else None
+    if annotations_of(pod).get(_FAILURE) == mark:
+        return pod
+    return api.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {_FAILURE: mark}}}, namespace_of(pod))
+
+
+def _gets_no_network(pod: Object, node: Object) -> bool:
+    """A DPU has no pod network (cluster-network-operator, bindata/network/ovn-kubernetes/common/error-cni.yaml)."""
+    is_dpu = "network.operator.openshift.io/dpu" in node["metadata"].get("labels", {})
+    return is_dpu and not pod["spec"].get("hostNetwork")
+
+
+def _start(pod: Object, node: Object) -> Object:
+    addresses = node["status"].get("addresses") or []
     host = next((each["address"] for each in addresses if each["type"] == "InternalIP"), "127.0.0.1")
     number = zlib.crc32(f"{namespace_of(pod)}/{name_of(pod)}".encode())
     own = host if pod["spec"].get("hostNetwork") else f"10.128.{number % 256}.{number // 256 % 250 + 2}"
