@@ -24,6 +24,7 @@ WANTED = {
     "NodesMapped": "True",
     "HostsConfigured": "Unknown",
     "VersionAligned": "True",
+    "SystemPodsPlaced": "True",
     "Available": "True",
     "Progressing": "False",
     "Degraded": "False",

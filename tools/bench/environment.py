@@ -122,9 +122,7 @@ class Environment:
         label = {f"bench.invalid/{space}": ""}
         self.prepare_namespace(space)
         dpu, address = f"{space}-dpu", f"198.51.100.{100 + number}"
-        simulated_nodes.add_nodes(
-            self.admin, [simulated_nodes.node(dpu, address, {"network.operator.openshift.io/dpu": "", **label})]
-        )
+        simulated_nodes.add_nodes(self.admin, [simulated_nodes.dpu_node(dpu, address, label)])
         self._map(dpu, HOSTS[number % len(HOSTS)])
         self.admin.apply(mco.pool(space, {"matchLabels": label}, ["worker", space]))
         self.create(space, pool=space, **spec)

@@ -140,9 +140,7 @@ class Fleet:
         return bool(status.get("dpus", {}).get("total") == dpus)
 
     def _dpu(self, space: str, dpu: str, index: int) -> Object:
-        node = simulated_nodes.node(
-            dpu, address(10, index), {"network.operator.openshift.io/dpu": "", views.LABEL: space}
-        )
+        node = simulated_nodes.dpu_node(dpu, address(10, index), {views.LABEL: space})
         # Mark the node as up to date: the lab's machine-config-operator would need minutes for a thousand nodes.
         done = mco.done(self._configurations[space])
         node["metadata"]["annotations"] |= {TENANT_NODE: f"{dpu}-host"} | self.report(dpu) | done

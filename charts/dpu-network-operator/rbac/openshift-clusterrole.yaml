@@ -23,6 +23,14 @@ rules:
   resources: [apiservers]
   resourceNames: [cluster]
   verbs: [list, watch]
+# For the condition SystemPodsPlaced: how many nodes the cluster's own pods need, and which of them are on DPUs.
+- apiGroups: [config.openshift.io]
+  resources: [infrastructures]
+  resourceNames: [cluster]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list, watch]
 # The image mirrors: for lookups in registries, and to allow the mirrors of allowed repositories.
 - apiGroups: [config.openshift.io]
   resources: [imagedigestmirrorsets, imagetagmirrorsets]

@@ -76,6 +76,7 @@ class OperatorsView:
         return {
             ref: Listing((each.object,) if each.object else (), Visibility.PRESENT if each.settled else each.visibility)
             for ref, each in found.items()
+            if ref not in HOST_OBJECTS  # hosts always need these, but the reconcile loop may not watch them
         }
 
     async def aclose(self) -> None:

@@ -160,8 +160,7 @@ class Cluster:
         """
         path = paths.path(kind, namespace, None)
         page_size = page or (min(limit or PAGE, budgets.PAGE) if self.budget else limit or PAGE)
-        selection = paths.selection(name, label_selector, on_node) + f"limit={page_size}"
-        selection += f"&fieldSelector={quote(fields, safe='')}" if fields else ""
+        selection = paths.selection(name, label_selector, on_node, fields) + f"limit={page_size}"
         query = _cached(selection, name) if cached else selection
         typed = {"apiVersion": kind.api_version, "kind": kind.kind}
         items: Objects = []
@@ -288,6 +287,7 @@ class Cluster:
         name: str | None = None,
         label_selector: str | None = None,
         on_node: str | None = None,
+        fields: str | None = None,
         resource_version: str,
         timeout_seconds: int,
     ) -> Stream:
@@ -298,7 +298,7 @@ class Cluster:
         The caller must detect a silent stream.
         """
         query = (
-            paths.selection(name, label_selector, on_node)
+            paths.selection(name, label_selector, on_node, fields)
             + f"watch=true&allowWatchBookmarks=true&timeoutSeconds={timeout_seconds}"
             + f"&resourceVersion={quote(resource_version, safe='')}"
         )

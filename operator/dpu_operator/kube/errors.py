@@ -58,6 +58,11 @@ class ApiError(ClusterError):
         return self.status == 409
 
     @property
+    def unknown_field(self) -> bool:
+        """Whether the server is too old for a field selector (kubernetes, pkg/apis/core/v1/conversion.go)."""
+        return self.status == 400 and "field label not supported" in self.message
+
+    @property
     def namespace_missing(self) -> bool:
         """Whether the 404 is about the namespace, not about the requested object."""
         return self.status == 404 and self.details_kind == NAMESPACES

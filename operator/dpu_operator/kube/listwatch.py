@@ -76,6 +76,8 @@ class Broken:
             return None
         if self.error.status == 403:
             return Visibility.FORBIDDEN
+        if self.error.unknown_field:
+            return Visibility.UNSERVED
         return Visibility.UNSERVED if self.error.not_found and not self.error.namespace_missing else None
 
 
@@ -92,6 +94,7 @@ class ListWatch:
         link: the cluster's connection state, which all of its list-watches share.
         labels: a label selector.
         node: only the pods on this node.
+        fields: a field selector.
         seconds: returns the duration of the next watch. Default: WATCH_SECONDS.
         refusal_delay: maximum seconds before a retry if access is denied or the type is not served.
         sure: confirm with a consistent read that a named object is absent from the initial, cached list.
@@ -107,6 +110,7 @@ class ListWatch:
         link: LinkGate,
         labels: str | None = None,
         node: str | None = None,
+        fields: str | None = None,
         seconds: Callable[[], int] | None = None,
         refusal_delay: float = REFUSAL_DELAY,
         sure: bool = True,
@@ -117,6 +121,7 @@ class ListWatch:
         self._link = link
         self._labels = labels
         self._node = node
+        self._fields = fields
         self._seconds = seconds
         self._refusal_delay = refusal_delay
         self._sure = sure
@@ -202,6 +207,7 @@ class ListWatch:
             name=self._ref.name or None,
             label_selector=self._labels,
             on_node=self._node,
+            fields=self._fields,
             cached=cached,
             keep=keep,
         )
@@ -254,6 +260,7 @@ class ListWatch:
                     name=self._ref.name or None,
                     label_selector=self._labels,
                     on_node=self._node,
+                    fields=self._fields,
                     resource_version=self._version,
                     timeout_seconds=seconds,
                 )

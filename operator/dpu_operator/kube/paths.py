@@ -6,12 +6,15 @@ from urllib.parse import quote
 from dpu_operator.model.kinds import Kind
 
 
-def selection(name: str | None, label_selector: str | None, on_node: str | None) -> str:
+def selection(name: str | None, label_selector: str | None, on_node: str | None, fields: str | None) -> str:
     """Return the selectors as query parameters, each followed by `&`."""
-    fields = f"fieldSelector=metadata.name%3D{_segment(name)}&" if name is not None else ""
-    fields = f"fieldSelector=spec.nodeName%3D{_segment(on_node)}&" if on_node is not None else fields
+    required = {"metadata.name": name, "spec.nodeName": on_node}
+    terms = [f"{field}%3D{_segment(value)}" for field, value in required.items() if value is not None]
+    if fields:
+        terms.append(quote(fields, safe=""))
+    by_field = f"fieldSelector={'%2C'.join(terms)}&" if terms else ""
     labels = f"labelSelector={quote(label_selector, safe='')}&" if label_selector else ""
-    return fields + labels
+    return by_field + labels
 
 
 def path(kind: Kind, namespace: str | None, name: str | None, subresource: str | None = None) -> str:

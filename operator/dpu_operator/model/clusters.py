@@ -13,6 +13,7 @@ from dpu_operator.model.kinds import (
     CONFIG_MAP,
     DAEMON_SET,
     DEPLOYMENT,
+    INFRASTRUCTURE,
     OPERATOR_NETWORK,
     SECRET,
     SERVICE,
@@ -125,6 +126,8 @@ class TenantKey(enum.Enum):
     """Exists only while the tenant upgrades from 4.13 to 4.14."""
     SCRIPT_LIB = (CONFIG_MAP, "ovnkube-script-lib")
     IDENTITY_WEBHOOK = (VALIDATING_WEBHOOK, "network-node-identity.openshift.io")
+    INFRASTRUCTURE = (INFRASTRUCTURE, "cluster")
+    """Watched only if the tenant has a single node without a DPU. Its topology shows whether that is enough."""
 
     @property
     def kind(self) -> Kind:
@@ -339,6 +342,11 @@ class InfraCluster:
     pods: tuple[Obj, ...]
     """Pods of our DaemonSet in the resource's namespace."""
     pods_visibility: Visibility
+    misplaced_pods: tuple[Obj, ...]
+    """The pods on the DPUs of any pool that need infra's pod network, reduced to their names and nodes."""
+    misplaced_pods_visibility: Visibility
+    infrastructure: Seen
+    """OpenShift's Infrastructure `cluster`, whose topology determines how many nodes its own pods need."""
     gate_pods: tuple[Obj, ...]
     """The drain gates: pods whose finalizer blocks a DPU's drain until its host is empty."""
     gates_complete: bool

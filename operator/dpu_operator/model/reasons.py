@@ -408,6 +408,19 @@ class Reason(enum.StrEnum):
         "the release of the DPUs' image is unknown, or they have none",
         "see `NoImage`; otherwise compare the releases yourself")
 
+    # SystemPodsPlaced
+    PLACED = ("Placed", Course.HEALTHY, "both clusters have nodes for their own pods, and none of these is on a DPU")
+    TOO_FEW_NODES = ("TooFewNodes", Course.PERSISTENT,
+        "apart from DPUs and their hosts, a cluster has fewer than two untainted nodes, or none if its "
+        "`infrastructureTopology` is `SingleReplica`",
+        "add workers without a DPU, or make the control plane nodes schedulable")
+    DPU_TAINT_MISSING = ("DpuTaintMissing", Course.PERSISTENT,
+        "the infra cluster's own pods can be scheduled to a DPU, where they get no network",
+        "run the command in the message, which evicts nothing")
+    PODS_ON_DPUS = ("PodsOnDpus", Course.PERSISTENT,
+        "a DPU has a router, or a pod with a pod network, which can't work there",
+        "delete it; if it returns, remove its toleration, or exclude the DPUs' label with a node affinity")
+
     # DrainGateReady
     GATES_CLOSED = ("GatesClosed", Course.HEALTHY, "if a DPU is drained, it waits until its host is empty")
     GATE_MISSING = ("GateMissing", Course.SLOW,

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from dpu_operator.model.clusters import Credential, InfraCluster, Seen, TenantCluster, TenantKey, TenantLink, Visibility
-from dpu_operator.model.fields import name_of
+from dpu_operator.model.fields import labels_of, name_of, text_at
 from dpu_operator.model.kinds import (
     CONFIG_MAP,
     DAEMON_SET,
@@ -20,13 +20,13 @@ from dpu_operator.model.kinds import (
     Kind,
     Obj,
 )
-from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.model.objects import DPU_LABEL, SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import scope
 from dpu_operator.observe.bluefield_cards import card_macs
 from dpu_operator.plan.conditions.deletion_protected import POLICIES, POLICY_SELECTOR
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
-from dpu_operator.plan.node_index import indexed
+from dpu_operator.plan.node_index import Nodes, indexed
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
 from dpu_operator.registry.access.mirrors import build_mirrors
 
@@ -76,6 +76,8 @@ def infra_cluster(
     machine_configs = {name_of(obj): obj for objects in read for obj in objects}
     # A removal needs only the MachineConfig. A namespace that is being deleted may no longer be readable.
     readable = "deletionTimestamp" in config["metadata"] or _complete(*written.values())
+    index = indexed(nodes.objects)
+    misplaced = _misplaced_pods(source, index)
     return InfraCluster(
         config=config,
         others=others,
@@ -83,7 +85,7 @@ def infra_cluster(
         pool=pool,
         pools=tuple(map(name_of, source[Ref(MACHINE_CONFIG_POOL, None, "")].objects)),
         env_overrides=one(source, Ref(CONFIG_MAP, space, ENV_OVERRIDES)),
-        nodes=indexed(nodes.objects),
+        nodes=index,
         nodes_visibility=nodes.visibility,
         rendered=one(source, Ref(MACHINE_CONFIG, None, target)) if target else Seen(),
         configurations=machine_configs,
@@ -97,6 +99,9 @@ def infra_cluster(
         image_mirrors=_image_mirrors(source),
         pods=pods.objects,
         pods_visibility=pods.visibility,
+        misplaced_pods=misplaced.objects,
+        misplaced_pods_visibility=misplaced.visibility,
+        infrastructure=one(source, scope.INFRASTRUCTURE_REF),
         gate_pods=gate_pods.objects,
         gates_complete=_complete(*gates.values(), gate_pods),
         now=now,
@@ -120,6 +125,19 @@ def tenant_cluster(source: Source, *, namespace: str, credential: Credential, li
 def one(source: Source, ref: Ref) -> Seen:
     """Return an object, whether it was requested by name or listed with all others of its kind."""
     return source[ref if ref in source else Ref(ref.kind, ref.namespace, "")].one(ref.name)
+
+
+def _misplaced_pods(source: Source, nodes: Nodes) -> Listing:
+    """Keep only the pods on DPUs, so that a change of any other pod causes no full plan."""
+
+    def is_on_dpu(pod: Obj) -> bool:
+        node = nodes.named(text_at(pod, "spec", "nodeName"))
+        return node is not None and DPU_LABEL in labels_of(node)
+
+    listings = [source[ref] for ref in scope.POD_NETWORK_USERS]
+    pods = tuple(pod for listing in listings for pod in listing.objects if is_on_dpu(pod))
+    incomplete = (each.visibility for each in listings if each.visibility is not Visibility.PRESENT)
+    return Listing(pods, next(incomplete, Visibility.PRESENT))
 
 
 def _image_mirrors(source: Source) -> dict[str, tuple[str, ...]]:

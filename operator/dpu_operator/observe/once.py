@@ -29,7 +29,7 @@ async def listed(cluster: Cluster, ref: Ref, *, labels: str | None = None, field
             ref.kind, ref.namespace, name=ref.name or None, label_selector=labels, fields=fields
         )
     except ApiError as error:
-        if error.status not in {403, 404}:
+        if error.status not in {403, 404} and not error.unknown_field:
             raise
         return Listing((), Visibility.FORBIDDEN if error.status == 403 else Visibility.UNSERVED)
     return Listing(tuple(found), Visibility.PRESENT)

@@ -8,6 +8,8 @@ from dpu_operator.model.kinds import (
     DAEMON_SET,
     DIGEST_MIRRORS,
     DISRUPTION_BUDGET,
+    INFRASTRUCTURE,
+    POD,
     REPLICA_SET,
     ROLE_BINDING,
     SECRET,
@@ -15,11 +17,11 @@ from dpu_operator.model.kinds import (
     TAG_MIRRORS,
     Obj,
 )
-from dpu_operator.model.objects import OWNER_ANNOTATION, TAINTED_BY
+from dpu_operator.model.objects import OWNER_ANNOTATION, TAINTED_BY, Ref
 from dpu_operator.plan.delivery.pool_state import CURRENT_CONFIG
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal
 from dpu_operator.plan.maintenance.gate import GATE
-from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION
+from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION, controller_of
 from dpu_operator.plan.maintenance.reboots import BY_DPU, HOST_OVNKUBE, SANDBOX, is_device
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE, EXCLUDED
 from dpu_operator.plan.nodes.host_label import (
@@ -78,6 +80,26 @@ def _container(status: Obj) -> Obj:
     """Reduce a container's status. Its mounts and resources would take most of the memory."""
     kept = ("name", "ready", "restartCount", "state", "lastState", "image", "containerID")
     return {k: status[k] for k in kept if k in status}
+
+
+INFRASTRUCTURE_REF = Ref(INFRASTRUCTURE, None, "cluster")
+_ACTIVE = "status.phase!=Succeeded,status.phase!=Failed"
+POD_NETWORK_USERS = {
+    Ref(POD, None, ""): f"spec.hostNetwork=false,{_ACTIVE}",
+    Ref(POD, "openshift-ingress", ""): f"spec.hostNetwork=true,{_ACTIVE}",
+}
+"""Field selectors for infra's pods that need its pod network: those that are on it, and the routers to them.
+
+They leave out the pods that belong on DPUs, so these lists do not grow with the number of DPUs.
+"""
+
+
+def placed_pod(pod: Obj) -> Obj:
+    """Reduce a pod to its name, its node, and what decides whether a drain has yet to evict it."""
+    meta = pod["metadata"]
+    kept = {k: meta[k] for k in ("name", "namespace", "resourceVersion", "deletionTimestamp") if k in meta}
+    owner = {"kind": text_at(controller_of(pod), "kind"), "controller": True}
+    return {"metadata": kept | {"ownerReferences": [owner]}, "spec": {"nodeName": text_at(pod, "spec", "nodeName")}}
 
 
 GATE_KINDS = (REPLICA_SET, DISRUPTION_BUDGET)
@@ -213,6 +235,7 @@ OPTIONAL = (
     TenantKey.INTERCONNECT_STATE,
     TenantKey.SCRIPT_LIB,
     TenantKey.IDENTITY_WEBHOOK,
+    TenantKey.INFRASTRUCTURE,
 )
 """Tenant objects that make the checks more precise. The operator also works if it may not read them."""
 

@@ -40,11 +40,14 @@ from dpu_operator.observe.registries import PULL_SECRET
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.scope import (
     INFRA_OVN_NAMESPACE,
+    INFRASTRUCTURE_REF,
     MIRROR_KINDS,
     OPERAND_SELECTOR,
+    POD_NETWORK_USERS,
     WRITTEN_KINDS,
     infra_node,
     operand_pod,
+    placed_pod,
     tenant_node,
 )
 from dpu_operator.plan import cluster_identity
@@ -83,6 +86,17 @@ async def _list_all(cluster: Cluster, *requested: Ref, at_once: int = AT_ONCE) -
 async def infra_cluster(cluster: Cluster, config: Obj) -> InfraCluster:
     """Read the infra cluster's objects that determine the prerequisites and what the DPUs already run."""
     return await infra_of_resource(cluster, await cluster_wide(cluster), config, now=cluster.now())
+
+
+async def infra_for_checks(cluster: Cluster, config: Obj) -> InfraCluster:
+    """Like `infra_cluster`, but also read where the cluster's own pods run, and how many nodes they need."""
+    source = await cluster_wide(cluster)
+    if delivery(source) == MACHINE_CONFIG:
+        source[INFRASTRUCTURE_REF] = await listed(cluster, INFRASTRUCTURE_REF)
+        for ref, fields in POD_NETWORK_USERS.items():
+            pods = await listed(cluster, ref, fields=fields)
+            source[ref] = pods.reduced(placed_pod)
+    return await infra_of_resource(cluster, source, config, now=cluster.now())
 
 
 async def cluster_wide(cluster: Cluster) -> Source:

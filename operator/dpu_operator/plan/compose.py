@@ -92,7 +92,7 @@ def with_layout(
         delivery=delivery, delivery_problem=delivery_problem,
         wanted=wanted, desired=desired, copies=tuple(copies.values()), foreign=foreign,
         image=layout.image, following=layout.following, maintenance=maintenance, reboots=rebooted,
-        waits=Hosts(tenant, layout.mapping, infra.now).excuse(waits),
+        waits=Hosts(tenant, layout.mapping, infra.now).excuse(waits), system_pods=layout.system_pods,
     )  # fmt: skip
     evaluation = evaluate(situation)
     counts = count(situation, evaluation.records, evaluation.taints)
@@ -114,7 +114,7 @@ def with_layout(
             "image": layout.image.image or "",
         },
         counts=counts,
-        tenant_keys=_tenant_keys(tenant, detection),
+        tenant_keys=_tenant_keys(tenant, layout),
         required_permissions=layout.required_permissions,
         lookups_needed=layout.lookups_needed,
         polls_leases=has_leases and layout.has_hosts,
@@ -180,9 +180,12 @@ def _obstacle(situation: Situation) -> Problem | None:
     return tenant_objects_synced.problem_of(situation) or found
 
 
-def _tenant_keys(tenant: TenantCluster, detection: Detection) -> tuple[TenantKey, ...]:
+def _tenant_keys(tenant: TenantCluster, layout: Layout) -> tuple[TenantKey, ...]:
     """Return the tenant objects to watch, in addition to those that are always needed to detect the topology."""
+    detection = layout.detection
     needed = required(detection.topology) if detection.topology else ()
+    if layout.wants_tenant_topology:
+        needed += (TenantKey.INFRASTRUCTURE,)
     if detection.topology is not None:
         needed += OPTIONAL_OBJECTS[detection.topology]
     if detection.settled and detection.topology is not Topology.CENTRAL:
@@ -289,7 +292,14 @@ def next_report_check(heard: dt.datetime, now: dt.datetime) -> dt.datetime:
 def _idle(infra: InfraCluster, tenant: TenantCluster) -> TenantPlan:
     """Return the plan for a second resource on the same pool or namespace: no steps, and the conflict as its status."""
     message = conflict_problem(infra)
-    kinds = ("OvnKubeReady", "TenantObjectsSynced", "NodesMapped", "HostsConfigured", "VersionAligned")
+    kinds = (
+        "OvnKubeReady",
+        "TenantObjectsSynced",
+        "NodesMapped",
+        "HostsConfigured",
+        "VersionAligned",
+        "SystemPodsPlaced",
+    )
     rest = tuple(Condition(kind, Truth.UNKNOWN, Reason.POOL_CONFLICT, message) for kind in kinds)
     return TenantPlan(
         steps=(),

@@ -12,9 +12,9 @@ from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, Tenan
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.image_references import LookupNeeded
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.planned import NodeNote
+from dpu_operator.model.planned import Condition, NodeNote
 from dpu_operator.plan import dependent_hosts
-from dpu_operator.plan.conditions import tenant_credentials_valid
+from dpu_operator.plan.conditions import system_pods_placed, tenant_credentials_valid
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.features.evaluate import Features, evaluate
@@ -55,6 +55,9 @@ class Layout:
     lookups_needed: tuple[LookupNeeded, ...]
     has_hosts: bool
     wants_card_macs: bool
+    system_pods: Condition
+    wants_tenant_topology: bool
+    """Whether the tenant has a single node for its own pods. Only then does its topology matter."""
 
 
 def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
@@ -78,6 +81,7 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         wanted = dataclasses.replace(wanted, problems=(*wanted.problems, mtu_hold))
     hold = following.hold or mtu_hold or (features.hold if operand(infra) else None)
     without_dpu = tuple(hosts.without_dpu(infra, tenant, mapping, members))
+    spare = system_pods_placed.spare_tenant_nodes(tenant, mapping.tenant_nodes.values())
     return Layout(
         detection=detection,
         features=features,
@@ -95,6 +99,8 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         lookups_needed=lookups.needed if detection.supported else (),
         has_hosts=has_hosts(tenant),
         wants_card_macs=any(reported(node) for node in members),
+        system_pods=system_pods_placed.condition(infra, tenant, spare),
+        wants_tenant_topology=len(spare) == 1,
     )
 
 

@@ -61,6 +61,11 @@ class Nodes(tuple[Obj, ...]):  # noqa: SLOT001 - it keeps its index
         """The nodes that have one of these labels."""
         return [self[position] for position in sorted(set().union(*self._positions(labels)))]
 
+    def without(self, key: str) -> list[Obj]:
+        """Return the nodes that do not have this label."""
+        labelled = self._positions(self.labels([key]))
+        return [self[position] for position in sorted(set(range(len(self))).difference(*labelled))]
+
     def with_a_value(self, keys: Iterable[str]) -> list[Obj]:
         """Return the nodes that have one of these keys with a non-empty value."""
         return self.with_any(label for label in self.labels(keys) if label[1])

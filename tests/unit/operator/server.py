@@ -214,17 +214,23 @@ class ApiServer:
             await self.read_gate(Ref(kind, namespace, name or ""))
         self._check("list", Ref(kind, namespace, name or ""))
         items = [o for r, o in self.objects.items() if _selected(r, o, kind, namespace, name, label_selector, on_node)]
-        if fields == CORDONED:
-            items = [o for o in items if o["spec"].get("unschedulable")]
-        if fields == STARTING:
-            items = [o for o in items if o["status"].get("phase") == "Pending" and o["spec"].get("nodeName")]
+        items = [o for o in items if _has_fields(o, fields)]
         return list(map(keep, _copied(items))), str(self._version)
 
     async def watch(
-        self, kind, namespace=None, *, name=None, label_selector=None, on_node=None, resource_version, timeout_seconds
+        self,
+        kind,
+        namespace=None,
+        *,
+        name=None,
+        label_selector=None,
+        on_node=None,
+        fields=None,
+        resource_version,
+        timeout_seconds,
     ):
         self._check("watch", Ref(kind, namespace, name or ""))
-        return self._changes(int(resource_version), kind, namespace, name, label_selector, on_node)
+        return self._changes(int(resource_version), fields, kind, namespace, name, label_selector, on_node)
 
     async def version(self):
         self._check("get", Ref(NAMESPACE, None, "/version"))
@@ -242,7 +248,7 @@ class ApiServer:
     async def close(self):
         self.closed = True
 
-    async def _changes(self, since, *selection):
+    async def _changes(self, since, fields, *selection):
         while True:
             async with self._changed_event:
                 while self._version <= since:
@@ -251,7 +257,7 @@ class ApiServer:
             self._check("watch", Ref(kind, namespace, name or ""))
             upto = self._version
             for version, event, obj in list(self._log):
-                if since < version and _selected(object_ref(obj), obj, *selection):
+                if since < version and _selected(object_ref(obj), obj, *selection) and _has_fields(obj, fields):
                     yield event, _copied(obj)
             since = upto
 
@@ -304,6 +310,16 @@ class ApiServer:
 
 
 _tasks = set()
+
+
+def _has_fields(obj, fields):
+    if fields == CORDONED:
+        return obj["spec"].get("unschedulable")
+    if fields == STARTING:
+        return obj["status"].get("phase") == "Pending" and obj["spec"].get("nodeName")
+    if fields and fields.startswith("spec.hostNetwork="):
+        return obj["spec"].get("hostNetwork", False) == fields.startswith("spec.hostNetwork=true")
+    return True
 
 
 def _selected(  # noqa: PLR0917 - the parameters of a list

@@ -51,6 +51,7 @@ GOOD = {
     "NodesMapped": "True",
     "HostsConfigured": "True",
     "VersionAligned": "True",
+    "SystemPodsPlaced": "True",
     "Available": "True",
     "Progressing": "False",
     "Degraded": "False",

@@ -9,6 +9,7 @@ SIMULATED = "dpu-lab.invalid/simulated"
 """The annotation of such a Node."""
 SIMULATED_AGENT = "simulated"
 """The agent version of a report that `runner` renews once a minute, as an agent would."""
+DPU_TAINT = {"key": "dpu.openshift.io/dpu", "effect": "NoSchedule"}
 
 
 def node(name: str, address: str, labels: dict[str, str], arch: str = "arm64") -> Object:
@@ -48,13 +49,11 @@ def node(name: str, address: str, labels: dict[str, str], arch: str = "arm64") -
     }
 
 
-def dpu_node(name: str, address: str) -> Object:
-    """Return a DPU's Node: a worker of the infra cluster, labelled for the pool `dpu`."""
-    return node(
-        name,
-        address,
-        {"node-role.kubernetes.io/dpu-worker": "", "network.operator.openshift.io/dpu": ""},
-    )
+def dpu_node(name: str, address: str, pool_labels: dict[str, str] | None = None) -> Object:
+    """Return a DPU's Node: a tainted worker of the infra cluster, by default labelled for the pool `dpu`."""
+    labels = pool_labels or {"node-role.kubernetes.io/dpu-worker": ""}
+    worker = node(name, address, labels | {"network.operator.openshift.io/dpu": ""})
+    return worker | {"spec": {"taints": [DPU_TAINT]}}
 
 
 def add_nodes(admin: Client, nodes: Sequence[Object]) -> None:

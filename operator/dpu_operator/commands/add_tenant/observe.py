@@ -29,7 +29,7 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
     namespace = config["metadata"]["namespace"]
     resource = Ref(OVN_KUBE_CONFIG, namespace, config["metadata"]["name"])
     with user_errors(infra.access, INFRA_PERMISSIONS):
-        found = await snapshot.infra_cluster(infra, config)
+        found = await snapshot.infra_for_checks(infra, config)
         installed = await snapshot.installed(infra, config)
         live = await existing(infra, [resource])
         secrets, _ = await infra.list(SECRET, namespace)

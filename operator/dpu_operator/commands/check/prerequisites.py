@@ -74,7 +74,7 @@ async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> 
     """
     with user_errors(access, "list nodes and ovnkubeconfigs"):
         async with Cluster(access) as cluster:
-            infra = await snapshot.infra_cluster(cluster, config)
+            infra = await snapshot.infra_for_checks(cluster, config)
             installed = await snapshot.installed(cluster, config)
             infra = dataclasses.replace(infra, images=installed.images)
             lines = prerequisites.infra_lines(infra, installed)

@@ -126,7 +126,7 @@ def build_purpose(
 
 def watched(topology: Topology) -> tuple[TenantKey, ...]:
     """Return every object that the operator may watch in a tenant of this topology, including after upgrades."""
-    keys = (*REQUIRED, *required(topology), *OPTIONAL_OBJECTS[topology])
+    keys = (*REQUIRED, *required(topology), *OPTIONAL_OBJECTS[topology], TenantKey.INFRASTRUCTURE)
     if topology is not Topology.INTERCONNECT:
         proof = (TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
         keys += (*proof, *(key for each in Topology for key in OPTIONAL_OBJECTS[each]))

@@ -16,7 +16,9 @@ metadata:
     network.operator.openshift.io/dpu: ""
     node-role.kubernetes.io/dpu: ""
     node-role.kubernetes.io/worker: ""
-spec: {}
+spec:
+  taints:
+  - {key: dpu.openshift.io/dpu, effect: NoSchedule}
 status:
   addresses:
   - address: 198.51.100.32

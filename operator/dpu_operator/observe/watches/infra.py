@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
-from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.model.kinds import (
     API_SERVER,
     DAEMON_SET,
@@ -15,9 +15,18 @@ from dpu_operator.model.kinds import (
     Kind,
     Obj,
 )
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.observe.clusters import Listing, Source
-from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, infra_node, namespace, same_node
+from dpu_operator.observe.scope import (
+    INFRA_OVN_NAMESPACE,
+    INFRASTRUCTURE_REF,
+    MIRROR_KINDS,
+    POD_NETWORK_USERS,
+    infra_node,
+    namespace,
+    placed_pod,
+    same_node,
+)
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.pools import MachineConfigPools
 from dpu_operator.observe.watches.running import RunningConfigurations
@@ -31,7 +40,7 @@ LISTS_AT_ONCE = 3
 
 
 class InfraWatches:
-    """Watches Nodes, namespaces, pools, the deletion policies and infra's own ovnkube-node.
+    """Watches Nodes, namespaces, pools, the deletion policies, and infra's own ovnkube-node and pods.
 
     Args:
         cluster: the API server.
@@ -84,6 +93,18 @@ class InfraWatches:
             self.watches.add(Ref(API_SERVER, None, "cluster"), on_change=lambda _: None)
             for kind in MIRROR_KINDS:
                 self.watches.add(Ref(kind, None, ""), optional=True, on_change=lambda _: on_mirrors())
+            self.watches.add(INFRASTRUCTURE_REF, on_change=lambda _: on_change())
+            for ref, fields in POD_NETWORK_USERS.items():
+                self.watches.add(ref, fields=fields, keep=placed_pod, on_change=self._pod_changed)
+
+    def _pod_changed(self, pod: Obj | None) -> None:
+        """Treat a pod on a DPU as a change of that DPU. No plan depends on the pods of other nodes."""
+        if pod is None:
+            self._on_nodes(())
+            return
+        labels = self._labels.get(text_at(pod, "spec", "nodeName"), {})
+        if DPU_LABEL in labels:
+            self._on_nodes((labels,))
 
     def _node_changed(self, node: Obj | None) -> None:
         if node is None:

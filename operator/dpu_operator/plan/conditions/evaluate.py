@@ -60,6 +60,7 @@ def evaluate(situation: Situation) -> Evaluation:
         nodes_mapped.condition(infra, mapped, situation.mapping, situation.wanted),
         hosts_configured.condition(infra, health),
         version_aligned.condition(situation),
+        situation.system_pods,
     ]
     if maintenance and maintenance.wanted:
         conditions.append(drain_gate_ready.condition(infra, maintenance, missing_gates))

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
-from dpu_operator.model.planned import Problem
+from dpu_operator.model.planned import Condition, Problem
 from dpu_operator.plan.features.evaluate import Features
 from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.maintenance.reboots import Reboots
@@ -54,6 +54,8 @@ class Situation:
     """The drain state of the DPUs and their hosts, or None if hosts are not drained."""
     reboots: Reboots | None
     """The hosts whose DPU has rebooted, or None if no agent reports a boot time and `recreatePods` is off."""
+    system_pods: Condition
+    """SystemPodsPlaced, which comes from the layout because it reads all nodes."""
 
     @property
     def daemon_set(self) -> Obj | None:

@@ -14,8 +14,16 @@ from dpu_operator.plan.conditions import host_drain_proceeds, ovnkube_ready
 from dpu_operator.plan.pods import waiting
 
 TYPES = ("Available", "Progressing", "Degraded")
-WARNINGS = (Reason.EXPIRES_SOON, Reason.RENEWAL_FAILED, Reason.VERSION_DIFFERS, Reason.PROTECTION_NOT_ENFORCED)
-"""An administrator has to act, but everything still works. Any other problem comes first."""
+WARNINGS = (
+    Reason.EXPIRES_SOON,
+    Reason.RENEWAL_FAILED,
+    Reason.VERSION_DIFFERS,
+    Reason.PROTECTION_NOT_ENFORCED,
+    Reason.TOO_FEW_NODES,
+    Reason.DPU_TAINT_MISSING,
+    Reason.PODS_ON_DPUS,
+)
+"""An administrator has to act, but the hosts are still served. Any other problem comes first."""
 
 
 def summary(

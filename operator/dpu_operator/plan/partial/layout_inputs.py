@@ -15,6 +15,7 @@ from dpu_operator.plan.delivery.conflict import claim_of
 from dpu_operator.plan.health.hosts import sibling_dpus
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.host_label import dpu_host_label
+from dpu_operator.plan.nodes.spare_nodes import lasting_taints
 from dpu_shared import node_certificate, node_report
 
 _IGNORED_INFRA_FIELDS = ("now", "nodes", "pods", "gate_pods", "dpu_permissions", "configurations")
@@ -61,7 +62,7 @@ def same_nodes(changes: Changes, tenant: TenantCluster) -> bool:
 
 def is_routine(before: Obj | None, after: Obj | None) -> bool:
     """Return whether this change of an infra Node, such as a report or a cordon, leaves every layout unchanged."""
-    return _node_inputs(before) == _node_inputs(after)
+    return _node_inputs(before) == _node_inputs(after) and lasting_taints(before) == lasting_taints(after)
 
 
 def _node_inputs(node: Obj | None) -> object:

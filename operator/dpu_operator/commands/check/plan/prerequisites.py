@@ -19,14 +19,19 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.observe.snapshot import OPERATOR, Installed
-from dpu_operator.plan.conditions import drain_gate_ready, host_taints_applied, nodes_mapped, tenant_credentials_valid
+from dpu_operator.plan.conditions import (
+    drain_gate_ready,
+    host_taints_applied,
+    nodes_mapped,
+    system_pods_placed,
+    tenant_credentials_valid,
+)
 from dpu_operator.plan.conditions.machine_config_applied import not_built, not_rendered, pool_problem
 from dpu_operator.plan.delivery import agent_daemonset, pool_state
 from dpu_operator.plan.delivery.conflict import conflict_problem
 from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
 from dpu_operator.plan.health.mapping import as_fact
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_operator.plan.nodes.host_label import ordinary_workers
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.nodes.unread import outsiders
@@ -47,8 +52,10 @@ def as_json(line: CheckLine) -> dict[str, str]:
 
 def infra_lines(infra: InfraCluster, installed: Installed) -> list[CheckLine]:
     """Check the prerequisites in the infra cluster."""
-    results = [("pool", *_pool(infra)), ("DPUs", *_dpus(infra)), ("namespace", *_namespace(infra))]
+    results = [("pool", *_pool(infra)), ("DPUs", *_dpus(infra))]
+    results += [(name, _state(part), part.message) for name, part in system_pods_placed.infra_parts(infra).items()]
     results += [
+        ("namespace", *_namespace(infra)),
         ("operator", *_operator(installed)),
         ("rights", *_permissions(infra, installed)),
         ("pull secret", *_pull_secret(infra, installed)),
@@ -58,15 +65,19 @@ def infra_lines(infra: InfraCluster, installed: Installed) -> list[CheckLine]:
 
 
 def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
-    """Check the tenant's release, the DPUs' hosts, the image for the DPUs, and the MTU."""
+    """Check the tenant's release, the DPUs' hosts, its other nodes, the image for the DPUs, and the MTU."""
     detection = detect(tenant)
     members = pool_state.members(infra.pool.object, infra.nodes)
     release = (
         CheckResult.OK if detection.supported else CheckResult.MISSING if detection.settled else CheckResult.UNKNOWN
     )
+    mapping = dpu_mapping(infra, tenant, members)
+    spare = system_pods_placed.spare_tenant_nodes(tenant, mapping.tenant_nodes.values())
+    other_nodes = system_pods_placed.tenant_nodes(tenant, spare)
     return [
         tenant_line("release", release, detection.message),
-        tenant_line("hosts", *_hosts(infra, tenant, dpu_mapping(infra, tenant, members))),
+        tenant_line("hosts", *_hosts(infra, mapping)),
+        tenant_line("workers", _state(other_nodes), other_nodes.message),
         tenant_line("image", *_image(infra, tenant, detection, members)),
         *_mtu(members, tenant),
     ]
@@ -99,13 +110,8 @@ def _image(
     return CheckResult.UNKNOWN, f"{image.message} The operator also searches registries."
 
 
-def _hosts(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping) -> tuple[CheckResult, str]:
+def _hosts(infra: InfraCluster, mapping: NodeMapping) -> tuple[CheckResult, str]:
     """Check that each DPU has a host. The hosts' label is not required, because the hand-over adds it later."""
-    if mapping.entries and not mapping.unknown and not ordinary_workers(tenant, set(mapping.tenant_nodes.values())):
-        return CheckResult.MISSING, (
-            "Each node of the tenant would be the host of a DPU, where the tenant's own pods, such as DNS and routers, "
-            "can't run. Add at least one worker without a DPU, preferably two."
-        )
     if {problem.reason for problem in mapping.problems.values()} == {Reason.TENANT_NODE_NOT_LABELLED}:
         every = "The DPU has" if pool_state.size(infra) == 1 else f"All {pool_state.size(infra)} DPUs have"
         return CheckResult.OK, f"{every} a host. Hand each host over once its DPU is configured."

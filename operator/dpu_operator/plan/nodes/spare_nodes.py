@@ -1,0 +1,46 @@
+"""Counts the nodes that are left for a cluster's own pods, which can run neither on DPUs nor on their hosts.
+
+OpenShift runs its routers and much of its monitoring as pairs that may not share a node, each with a
+PodDisruptionBudget. With one node, the second replica stays Pending, and the budget then blocks that node's drain in
+every upgrade (cluster-ingress-operator, pkg/operator/controller/ingress/replicas.go; cluster-monitoring-operator,
+assets/prometheus-k8s).
+"""
+
+from collections.abc import Iterable, Sequence
+
+from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.kinds import Obj
+from dpu_operator.model.planned import Problem
+from dpu_operator.model.reasons import Reason
+
+PAIR = 2
+_STATE_TAINTS = "node.kubernetes.io/"
+"""The prefix of the taints by which Kubernetes mirrors a node's cordon and conditions."""
+
+
+def lasting_taints(node: Obj | None) -> frozenset[str]:
+    """Return the keys of the taints that keep new pods off a node, except those of a drain or a reboot."""
+    taints = list_at(node, "spec", "taints")
+    keys = (text_at(each, "key") for each in taints if text_at(each, "effect") in ("NoSchedule", "NoExecute"))
+    return frozenset(key for key in keys if not key.startswith(_STATE_TAINTS))
+
+
+def schedulable(nodes: Iterable[Obj]) -> list[str]:
+    """Return the nodes that accept any pod, whatever their role. A cordon is ignored, because each upgrade sets one."""
+    return sorted(name_of(node) for node in nodes if not lasting_taints(node))
+
+
+def shortage(cluster: str, spare: Sequence[str], infrastructure: Obj | None) -> Problem | None:
+    """Return a problem if these nodes are too few for the topology in the cluster's Infrastructure object."""
+    is_single = text_at(infrastructure, "status", "infrastructureTopology") == "SingleReplica"
+    needed = 1 if is_single else PAIR
+    if len(spare) >= needed:
+        return None
+    left = f"only {spare[0]}" if spare else "no node"
+    workers = "a worker" if needed - len(spare) == 1 else "two workers"
+    return Problem(
+        Reason.TOO_FEW_NODES,
+        f"The {cluster} cluster has {left} left for its own pods, such as routers and monitoring. They need {needed}, "
+        "or its drains and upgrades can't finish.",
+        f"Add {workers} without a DPU, or make its control plane nodes schedulable.",
+    )
