@@ -16,7 +16,7 @@ from dpu_operator.hosts.model import Readiness
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import hand_over, steps, take_back
 from dpu_operator.hosts.plan.checks import preflight
-from dpu_operator.hosts.plan.checks.placement import Placement, is_accepted, option_for
+from dpu_operator.hosts.plan.checks.placement import Placement, is_accepted, remedy_for_pending
 from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import replacements
@@ -332,10 +332,7 @@ class Transition:
         last_return = max(filter(None, returns), default=self._seen.now)
         if not others_return and (self._seen.now - last_return).total_seconds() >= REPLACEMENT_TIMEOUT:
             lines = [f"{name} lacks a replica after its eviction. {detail}" for name, detail in details.items()]
-            again = "" if self._owner else " and run this again"
-            self.fail(
-                HostFailure(REJECTED, (*lines, f"Fix the cause{again}, or add {option_for(self.host, pending)}."))
-            )
+            self.fail(HostFailure(REJECTED, (*lines, remedy_for_pending(self.host, pending))))
         return False
 
 

@@ -20,6 +20,7 @@ from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.features.evaluate import Features, evaluate
 from dpu_operator.plan.features.usage import Facts
 from dpu_operator.plan.health import hosts
+from dpu_operator.plan.nodes import spare_nodes
 from dpu_operator.plan.nodes.events import node_notes
 from dpu_operator.plan.nodes.host_label import has_hosts
 from dpu_operator.plan.nodes.mac_addresses import reported
@@ -81,7 +82,7 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         wanted = dataclasses.replace(wanted, problems=(*wanted.problems, mtu_hold))
     hold = following.hold or mtu_hold or (features.hold if operand(infra) else None)
     without_dpu = tuple(hosts.without_dpu(infra, tenant, mapping, members))
-    spare = system_pods_placed.spare_tenant_nodes(tenant, mapping.tenant_nodes.values())
+    spare = spare_nodes.in_tenant(tenant, mapping.tenant_nodes.values())
     return Layout(
         detection=detection,
         features=features,

@@ -75,7 +75,7 @@ def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False, ne
         ports=tuple(cards.ports.items()),
         obstacles=(*obstacles, *cards.obstacles),
         notes=tuple(
-            filter(None, (refusals.one_spare_node_note(free), *_remarks(side), forwarding, *cards.notes, *left))
+            filter(None, (refusals.spare_nodes_note(free, side), *_remarks(side), forwarding, *cards.notes, *left))
         ),
     )
 

@@ -1,6 +1,6 @@
 """Rejects tenants and hosts for which a hand-over would break the cluster's own pods or leave a host offline."""
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from dpu_operator.hosts.model import HostSide, host_problem
 from dpu_operator.hosts.plan.discovery import Host
@@ -13,6 +13,7 @@ from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS, role_label, selects
+from dpu_operator.plan.nodes import spare_nodes
 from dpu_operator.plan.nodes.host_label import dpu_host_label, hosts_command
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import Topology, detect
@@ -120,16 +121,11 @@ def no_spare_node_obstacle(free: Collection[str]) -> Problem | None:
         return None
     return host_problem(
         "No node would be left where the tenant's own pods can run: each is a host, cordoned or tainted.",
-        "Add a worker without a DPU, or preferably two.",
+        "Add two workers without a DPU, or one if the tenant's topology is SingleReplica.",
     )
 
 
-def one_spare_node_note(free: Collection[str]) -> str:
-    """Return a note if only one node is left, which is too few for OpenShift's replicated pods."""
-    if len(free) != 1:
-        return ""
-    (only,) = free
-    return (
-        f"{only} is the only node where the tenant's own pods can run, and OpenShift never runs two replicas, such as "
-        "its routers, on one node. Add a worker without a DPU."
-    )
+def spare_nodes_note(free: Sequence[str], side: HostSide) -> str:
+    """Return a note if too few nodes are left. It is no obstacle, because served hosts still need their objects."""
+    problem = spare_nodes.shortage("tenant", free, side.infrastructure)
+    return problem.message if problem else ""

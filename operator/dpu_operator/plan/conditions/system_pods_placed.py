@@ -10,7 +10,6 @@ on a node's health. `check` prints each of its parts as a line.
 """
 
 import dataclasses
-from collections.abc import Iterable
 
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import full_name, labels_of, name_of, text_at
@@ -23,7 +22,6 @@ from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes import spare_nodes
-from dpu_operator.plan.nodes.host_label import dpu_host_label
 
 TYPE = "SystemPodsPlaced"
 """True if every DPU is tainted and has no pod that needs the infra cluster's pod network, and both clusters have enough
@@ -53,16 +51,8 @@ def infra_parts(infra: InfraCluster) -> dict[str, Condition]:
     return {name: check(infra) for name, check in checks.items()}
 
 
-def spare_tenant_nodes(tenant: TenantCluster, mapped_hosts: Iterable[str]) -> list[str]:
-    """Return the nodes that are left for the tenant's own pods when every mapped host has been handed over."""
-    hosts = set(mapped_hosts)
-    label = text_at(dpu_host_label(tenant), "key")
-    others = (node for node in tenant.nodes if name_of(node) not in hosts and label not in labels_of(node))
-    return spare_nodes.schedulable(others)
-
-
 def tenant_nodes(tenant: TenantCluster, spare: list[str]) -> Condition:
-    """Check that the result of `spare_tenant_nodes` is enough."""
+    """Check that the result of `spare_nodes.in_tenant` is enough."""
     if not tenant.nodes:
         return _unread("The tenant's nodes", tenant.nodes_visibility)
     infrastructure = tenant.seen(TenantKey.INFRASTRUCTURE)

@@ -8,12 +8,14 @@ assets/prometheus-k8s).
 
 from collections.abc import Iterable, Sequence
 
-from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.clusters import TenantCluster
+from dpu_operator.model.fields import labels_of, list_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.prose import counted
 from dpu_operator.model.reasons import Reason
+from dpu_operator.plan.nodes.host_label import dpu_host_label
 
-PAIR = 2
 _STATE_TAINTS = "node.kubernetes.io/"
 """The prefix of the taints by which Kubernetes mirrors a node's cordon and conditions."""
 
@@ -30,17 +32,25 @@ def schedulable(nodes: Iterable[Obj]) -> list[str]:
     return sorted(name_of(node) for node in nodes if not lasting_taints(node))
 
 
+def in_tenant(tenant: TenantCluster, future_hosts: Iterable[str]) -> list[str]:
+    """Return the nodes that are left for the tenant's own pods when these hosts have been handed over too."""
+    hosts = set(future_hosts)
+    label = text_at(dpu_host_label(tenant), "key")
+    others = (node for node in tenant.nodes if name_of(node) not in hosts and label not in labels_of(node))
+    return schedulable(others)
+
+
 def shortage(cluster: str, spare: Sequence[str], infrastructure: Obj | None) -> Problem | None:
     """Return a problem if these nodes are too few for the topology in the cluster's Infrastructure object."""
     is_single = text_at(infrastructure, "status", "infrastructureTopology") == "SingleReplica"
-    needed = 1 if is_single else PAIR
+    needed = 1 if is_single else 2
     if len(spare) >= needed:
         return None
     left = f"only {spare[0]}" if spare else "no node"
     workers = "a worker" if needed - len(spare) == 1 else "two workers"
     return Problem(
         Reason.TOO_FEW_NODES,
-        f"The {cluster} cluster has {left} left for its own pods, such as routers and monitoring. They need {needed}, "
-        "or its drains and upgrades can't finish.",
+        f"The {cluster} cluster has {left} left for its own pods, such as routers and monitoring. "
+        f"They need {counted(needed, 'node')}, or its drains and upgrades can't finish.",
         f"Add {workers} without a DPU, or make its control plane nodes schedulable.",
     )

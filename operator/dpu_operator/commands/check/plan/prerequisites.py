@@ -32,6 +32,7 @@ from dpu_operator.plan.delivery.conflict import conflict_problem
 from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
 from dpu_operator.plan.health.mapping import as_fact
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
+from dpu_operator.plan.nodes import spare_nodes
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.nodes.unread import outsiders
@@ -72,7 +73,7 @@ def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
         CheckResult.OK if detection.supported else CheckResult.MISSING if detection.settled else CheckResult.UNKNOWN
     )
     mapping = dpu_mapping(infra, tenant, members)
-    spare = system_pods_placed.spare_tenant_nodes(tenant, mapping.tenant_nodes.values())
+    spare = spare_nodes.in_tenant(tenant, mapping.tenant_nodes.values())
     other_nodes = system_pods_placed.tenant_nodes(tenant, spare)
     return [
         tenant_line("release", release, detection.message),

@@ -16,9 +16,11 @@ from dpu_operator.model.kinds import DISRUPTION_BUDGET, Obj
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.maintenance.pods import is_static
+from dpu_operator.plan.nodes import spare_nodes
 from dpu_operator.plan.nodes.host_label import hosts_command
 
 EVERY_WORKLOAD = "all"
+_ADD_WORKER = "Add a worker without a DPU on which it can run."
 
 
 def is_accepted(workload: str, accepted: Collection[str]) -> bool:
@@ -26,7 +28,23 @@ def is_accepted(workload: str, accepted: Collection[str]) -> bool:
     return workload in accepted or EVERY_WORKLOAD in accepted
 
 
-def option_for(host: HostState, names: Iterable[str]) -> str:
+def is_part_of_openshift(workload: str) -> bool:
+    """Return whether OpenShift manages a workload, whose name starts with its namespace.
+
+    Its operator would undo `hosts workload`. If it lost a replica, its budget would block the tenant's next upgrade.
+    """
+    return workload.startswith("openshift-")
+
+
+def remedy_for_pending(host: HostState, names: Collection[str]) -> str:
+    """Return what to do about these workloads, whose evicted pods have stayed Pending."""
+    again = "" if host.by_operator else " and run this again"
+    if any(map(is_part_of_openshift, names)):
+        return f"Add a worker without a DPU{again}."
+    return f"Fix the cause{again}, or add {_option_for(host, names)}."
+
+
+def _option_for(host: HostState, names: Iterable[str]) -> str:
     """Return what to add in order to accept the outage of these workloads."""
     if host.by_operator:
         return f"{', '.join(names)} to spec.hosts.allowStranded"
@@ -42,6 +60,7 @@ class Placement:
         self.hosts, self.inventory = hosts, inventory
         self._seen, self._accepted = seen, accepted
         self._risks = forecast(seen, hosts, inventory)
+        self._spare = spare_nodes.in_tenant(seen.side.tenant, hosts)
 
     def checks(self, host: HostState) -> list[CheckLine]:
         # Missing input must not block a take-back, which may be the only way to repair the host.
@@ -59,19 +78,29 @@ class Placement:
             *check("budgets", blocked, "No PodDisruptionBudget blocks the evictions."),
         ]
 
+    def other_nodes(self, host: HostState) -> Iterator[Finding]:
+        """Check that the tenant keeps enough nodes for its own pods once these hosts are handed over."""
+        if problem := spare_nodes.shortage("tenant", self._spare, host.side.infrastructure):
+            severity = warning if EVERY_WORKLOAD in self._accepted else failed
+            yield severity(problem.message)
+
     def _places(self, host: HostState) -> Iterator[Finding]:
         groups = defaultdict(list)
         for risk in self._risks:
             if risk.host == host.name:
                 groups[risk.workload, risk.harm].append(risk)
         for (workload, harm), risks in groups.items():
-            message, option = _describe(risks), option_for(host, [workload])
+            message = _describe(risks)
+            option = _option_for(host, [workload])
             # In a take-back, a workload that is down or scaled to zero has nothing to lose.
             works = is_ready(host.node) and (
                 _kind(workload) == "cronjob" or any(is_ready(each.pod or {}) for each in risks)
             )
             at_stake = (self._seen.infra or works) and not is_accepted(workload, self._accepted)
-            if at_stake and harm is Harm.STRANDED:
+            breaks_tenant = self._seen.infra and is_part_of_openshift(workload)
+            if at_stake and breaks_tenant and harm in (Harm.STRANDED, Harm.REDUCED):
+                yield failed(message)
+            elif at_stake and harm is Harm.STRANDED:
                 yield failed(f"{message} To go on regardless, add {option}.")
             elif at_stake and harm is Harm.REDUCED:
                 yield warning(f"{message} If pods stay Pending, no further host starts, unless you add {option}.")
@@ -90,10 +119,11 @@ def _describe(risks: Sequence[Risk]) -> str:
     if first.harm is Harm.INTERRUPTED:
         return f"{subject} has no node while {first.host} reboots, and is down until that host is back."
     if first.harm is Harm.MISPLACED:
+        misplaced = f"New pods of {subject} may be scheduled to {first.host}, and get no network there."
+        if is_part_of_openshift(first.workload):
+            return f"{misplaced} Keep it on workers without a DPU, by the settings of its operator."
         own = "" if first.replica.works_on_hosts else " Or keep it off hosts with a node affinity."
-        return (
-            f"New pods of {subject} may be scheduled to {first.host}, and get no network there. {_prepare(first)}{own}"
-        )
+        return f"{misplaced} {_prepare(first)}{own}"
     causes = [f"{why} rules out {counted(count, 'node')}" for why, count in Counter(first.obstacles.values()).items()]
     effect = "would have no node to run on" if first.harm is Harm.STRANDED else "would lose replicas"
     return f"{subject} {effect}: {listed(causes, 5)}. {_remedy(first)}"
@@ -102,6 +132,8 @@ def _describe(risks: Sequence[Risk]) -> str:
 def _remedy(risk: Risk) -> str:
     if is_static(risk.replica.pod):
         return "Give this static pod the host's network, or remove its manifest from the host."
+    if is_part_of_openshift(risk.workload) and risk.replica.works_on_workers:
+        return _ADD_WORKER
     if text_at(risk.replica.pod, "spec", "nodeName"):
         return "Remove the nodeName from its template, or replace it by a node selector."
     if not risk.replica.works_on_workers:

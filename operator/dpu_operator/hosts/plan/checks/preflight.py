@@ -69,6 +69,7 @@ def before_hand_over(
         *check("functions", card.functions(host, port), f"{port.name} has {port.functions} virtual functions."),
         *check("pods", _unmanaged_pods(host), "Every pod has a controller that recreates it."),
         *check("DaemonSets", _daemon_sets(host), "The taint keeps no DaemonSet off the host."),
+        *check("workers", placement.other_nodes(host), "The tenant keeps enough nodes for its own pods."),
         *placement.checks(host),
     ]
     return basics + (_as_warnings(found) if host.has_left_own_network else found)
