@@ -10,10 +10,9 @@ import enum
 import re
 from typing import Self
 
-RESOLVES = "This resolves on its own."
-"""Shown instead of a remedy if no action is required."""
 USUALLY_RESOLVES = "This usually resolves on its own."
-"""Shown instead of a remedy for a state that is normally transient, but a fault if it persists."""
+"""Shown for a state that is normally transient. It is no promise, because each waits for another component."""
+MAY_NOT_END = "This may not end without an administrator."
 
 
 class Course(enum.Enum):
@@ -110,8 +109,10 @@ class Reason(enum.StrEnum):
     UPDATING = ("Updating", Course.TRANSIENT,
         "the machine-config-operator updates the DPUs, one after the other", "wait some minutes for each DPU")
     POOL_STALLED = ("PoolStalled", Course.PERSISTENT,
-        "cordoned or unhealthy DPUs use up the pool's `maxUnavailable`, so no other DPU is updated",
-        "uncordon or repair the DPUs in the message, or raise the pool's `maxUnavailable`")
+        "cordoned or unhealthy DPUs use up the pool's `maxUnavailable`, or a DPU's drain is blocked, so the update "
+        "does not finish",
+        "uncordon or repair the DPUs in the message, or raise the pool's `maxUnavailable`; for a drain, see "
+        "[SystemPodsPlaced](#systempodsplaced)")
     NODE_DEGRADED = ("NodeDegraded", Course.PERSISTENT,
         "the machine-config-daemon can't update a DPU", "`oc describe node` on it, then that daemon's log")
     MACHINES_LEFT_OUT = ("MachinesLeftOut", Course.SLOW,
@@ -322,7 +323,7 @@ class Reason(enum.StrEnum):
         "hand the host over [when its DPU is configured](serve-hosts.md)")
     TENANT_NODE_NEEDED = ("TenantNodeNeeded", Course.PERSISTENT,
         "the host is the last node where the tenant's own pods can run, and they can't on a host of a DPU",
-        "add a worker without a DPU, preferably two")
+        "add two workers without a DPU")
     TENANT_NODE_LABEL_VALUE = ("TenantNodeLabelValue", Course.PERSISTENT,
         "the host's label has a value, so the tenant's network operator would run nothing there",
         "correct the label, as shown in the message")
@@ -582,3 +583,17 @@ _BY_NAME = {str(reason): reason for reason in Reason}
 def known_reason(word: str) -> Reason:
     """Parse a reason from a status. One that only another operator release knows becomes NOT_OBSERVED_YET."""
     return _BY_NAME.get(word, Reason.NOT_OBSERVED_YET)
+
+
+_MAY_NEED_HELP = frozenset({
+    Reason.EVICTION_REFUSED, Reason.RECREATING_PODS, Reason.HANDING_OVER, Reason.TAKING_BACK,  # behind a budget
+    Reason.OTHER_HOSTS_AWAY, Reason.GATE_MISSING,  # behind an administrator's cordon
+    Reason.MACHINES_LEFT_OUT, Reason.WAITING_FOR_MAPPING, Reason.PODS_REFUSED,  # behind a label or an annotation
+    Reason.HAND_OVER_INCOMPLETE,  # behind a command that was interrupted
+})  # fmt: skip
+"""Waits that can be permanent although no component is broken, and then look the same as one that will end."""
+
+
+def outlook(reason: str) -> str:
+    """Return what to expect of a state that is in progress, or within its grace period."""
+    return MAY_NOT_END if reason in _MAY_NEED_HELP else USUALLY_RESOLVES

@@ -32,7 +32,7 @@ from dpu_operator.model.health import State
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import SECRET, Obj
 from dpu_operator.model.objects import Ref
-from dpu_operator.model.reasons import RESOLVES, USUALLY_RESOLVES, Course, known_reason
+from dpu_operator.model.reasons import outlook
 from dpu_operator.observe import credentials, networks, once, snapshot
 from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources
@@ -96,8 +96,7 @@ def _operator_status(infra: InfraCluster) -> list[CheckLine]:
     if first.state is State.WAITING:
         return [infra_line("status", CheckResult.OK, first.message)]
     if first.moves:
-        outlook = RESOLVES if known_reason(first.reason).course is Course.TRANSIENT else USUALLY_RESOLVES
-        return [infra_line("status", CheckResult.UNKNOWN, f"{first.message} {outlook}")]
+        return [infra_line("status", CheckResult.UNKNOWN, f"{first.message} {outlook(first.reason)}")]
     return [infra_line("status", CheckResult.MISSING, first.message)]
 
 

@@ -11,7 +11,7 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.prose import listed
-from dpu_operator.model.reasons import RESOLVES, USUALLY_RESOLVES, Course, known_reason
+from dpu_operator.model.reasons import Course, known_reason, outlook
 from dpu_operator.model.shell import quoted
 from dpu_shared import console, firmware
 from dpu_shared.errors import UserError
@@ -105,7 +105,7 @@ def text(tenant: TenantStatus, record: Health) -> list[str]:
         for cause in causes:
             label = "In progress" if is_transition(cause) else "First cause" if cause is causes[0] else "Another cause"
             remedy = cause.remedy if isinstance(cause, Fact) else ""
-            lines += ["", f"{label}: {cause.message}", *filter(None, [_advice(cause.state, remedy)])]
+            lines += ["", f"{label}: {cause.message}", *filter(None, [_advice(cause.state, cause.reason, remedy)])]
         return lines
     if tenant.troubles:
         return [*lines, "", f"This DPU has no problem of its own. {tenant.name} reports: {tenant.troubles[0].message}"]
@@ -120,7 +120,7 @@ def _mark(fact: Fact) -> str:
     return "warning" if fact.warning else _MARKS[fact.state]
 
 
-def _advice(state: State, remedy: str) -> str:
+def _advice(state: State, reason: str, remedy: str) -> str:
     if state is not State.CHANGING:
         return remedy
-    return f"{USUALLY_RESOLVES} If it persists: {remedy}" if remedy else RESOLVES
+    return f"{outlook(reason)} If it persists: {remedy}" if remedy else outlook(reason)

@@ -9,7 +9,7 @@ from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.ovnkube_ready import of_daemon_set
-from dpu_operator.plan.delivery import agent_daemonset, agent_rollout, disruption, pool_stall, pool_state
+from dpu_operator.plan.delivery import agent_daemonset, agent_rollout, disruption, pool_drains, pool_stall, pool_state
 from dpu_operator.plan.delivery.conflict import pool_name
 from dpu_operator.plan.delivery.machineconfig import ROLE_LABEL, labels, missing_in, ref_of
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
@@ -257,8 +257,8 @@ def wake_at(infra: InfraCluster) -> dt.datetime | None:
     """Return when a timeout next changes the condition."""
     if infra.delivery == DAEMON_SET:
         return agent_rollout.next_deadline(infra)
-    moment = _count_deadline(infra)
-    return moment if moment and moment > infra.now else None
+    moments = (_count_deadline(infra), *pool_drains.deadlines(infra))
+    return min((moment for moment in moments if moment and moment > infra.now), default=None)
 
 
 def _false(reason: Reason, message: str) -> Condition:

@@ -48,7 +48,7 @@ def summary(
     """
     failing = [each for each in conditions if is_failing(each)]
     persistent = by_priority(each for each in failing if _is_persistent(each, before, now, records))
-    degraded = _first_of("Degraded", persistent, Reason.AS_EXPECTED, "No action is needed.")
+    degraded = _first_of("Degraded", persistent, Reason.AS_EXPECTED, "No lasting problem is known.")
     unhealthy = [cause for record in records if (cause := record.cause) and cause.state is State.UNHEALTHY]
     if unhealthy and degraded.reason in (Reason.AS_EXPECTED, *WARNINGS):
         # No other condition covers hosts, or a DPU's Node on its own.

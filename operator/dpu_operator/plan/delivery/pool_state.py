@@ -220,6 +220,12 @@ def is_draining(node: Obj) -> bool:
     return text_at(node, "metadata", "annotations", f"{_MCO}desiredDrain").startswith("drain-")
 
 
+def awaits_drain(node: Obj) -> bool:
+    """Return whether a requested drain is unfinished (`syncNode` in pkg/controller/drain/drain_controller.go)."""
+    marks = map_at(node, "metadata", "annotations")
+    return is_draining(node) and marks[f"{_MCO}desiredDrain"] != marks.get(f"{_MCO}lastAppliedDrain")
+
+
 SEE_DAEMON = "Check the node with `oc describe node`, and read the log of its machine-config-daemon."
 
 

@@ -22,6 +22,13 @@ NAMING_DELAY = dt.timedelta(minutes=1)
 """After this time, the message names a pod that is still on the host. Before, it would change with each eviction."""
 _DOWN = (DrainStage.RELEASED, DrainStage.RETURNING)
 _DRAINING = (DrainStage.CORDON, DrainStage.LIST_PODS, DrainStage.EVICT)
+_SAFE_REMEDIES = {
+    Reason.EVICTION_REFUSED: "If a PodDisruptionBudget is the cause, add a replica elsewhere, or relax the budget.",
+    Reason.HOST_NOT_EMPTY: "Check that pod's finalizers, and the host's kubelet.",
+    Reason.HOST_NOT_KNOWN: "Restore the operator's access to the tenant.",
+    Reason.OTHER_HOSTS_AWAY: "Bring those hosts back, or raise spec.maintenance.maxUnavailable.",
+}
+"""They come before the override, which lets a DPU reboot under its host's pods."""
 
 
 def facts(
@@ -143,7 +150,8 @@ def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str], now
 def _waiting(case: Case, reason: Reason, why: str) -> Fact:
     since = f"has been waiting to go down since {case.since:%Y-%m-%d %H:%M} UTC" if case.since else ""
     message = f"{case.dpu.name} {since or 'is waiting to go down'}, because {why}."
-    return Fact(Subject.DRAIN, State.UNHEALTHY, message, reason, _override(case))
+    remedy = f"{_SAFE_REMEDIES[reason]} {_override(case)}".strip()
+    return Fact(Subject.DRAIN, State.UNHEALTHY, message, reason, remedy)
 
 
 def _override(case: Case) -> str:

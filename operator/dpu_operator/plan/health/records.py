@@ -97,7 +97,8 @@ class _Evaluator:
         self._config_hash = HostConfig.from_spec(infra.spec.get("hostConfig") or {}).config_hash()
         self._target = pool_state.target(infra.pool.object or {})
         stalled = self._applied is not None and self._applied.reason is Reason.POOL_STALLED
-        self._blockers = pool_stall.blockers(infra) if stalled else {}
+        self._blockers = pool_stall.blockers(infra) if stalled else set()
+        self._is_drain_blocked = any(map(_blocks_drain, findings.drains.values()))
 
     def record(self, node: Obj) -> Health:
         dpu = name_of(node)
@@ -155,8 +156,7 @@ class _Evaluator:
         dpu, applied, subject = name_of(node), self._applied, Subject.CONFIGURATION
         if trouble := pool_state.trouble(node):
             # The machine-config-daemon gives up when a drain takes an hour. The drain is the cause then.
-            blocked = drain and drain.state is State.UNHEALTHY and drain.reason != Reason.GATE_MISSING
-            state = State.WAITING if blocked else State.UNHEALTHY
+            state = State.WAITING if drain and _blocks_drain(drain) else State.UNHEALTHY
             return Fact(subject, state, trouble, Reason.NODE_DEGRADED, pool_state.SEE_DAEMON)
         if applied is None or applied.status is Truth.UNKNOWN:
             message = applied.message if applied else "The operator has not reported on the configuration yet."
@@ -166,6 +166,9 @@ class _Evaluator:
         in_pool = self._infra.delivery == MACHINE_CONFIG and applied.reason in _POOL_IN_PROGRESS
         if applied.status is Truth.TRUE or (in_pool and pool_state.runs(node, self._target)):
             return Fact(subject, State.HEALTHY, f"{dpu} runs its pool's configuration.")
+        if applied.reason is Reason.UPDATING and self._is_drain_blocked:
+            message = f"{applied.message} A host's drain is blocked, as HostDrainProceeds shows."
+            return Fact(subject, State.WAITING, message, applied.reason)
         return _of_whole_pool(subject, applied.message, applied.reason, applied.reason.course)
 
     def _agent(self, node: Obj) -> Fact:
@@ -228,6 +231,10 @@ class _Evaluator:
             fact = Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.LEASE_ENDED, "See ovnkube's log on the DPU.")
             return transient(fact, ready_deadline(self._pods.get(dpu), serving.HOST_GRACE_PERIOD), self._infra.now)
         return Fact(Subject.LEASE, State.HEALTHY, f"The Lease ovn-dpu-{host} is renewed.")
+
+
+def _blocks_drain(drain: Fact) -> bool:
+    return drain.state is State.UNHEALTHY and drain.reason != Reason.GATE_MISSING
 
 
 def _of_whole_pool(subject: Subject, message: str, reason: Reason, course: Course) -> Fact:

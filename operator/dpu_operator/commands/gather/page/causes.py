@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 from dpu_operator.commands.status.plan.trouble import Trouble
 from dpu_operator.model.health import State, Subject
-from dpu_operator.model.reasons import RESOLVES, USUALLY_RESOLVES, Course, Reason, known_reason
+from dpu_operator.model.reasons import Course, Reason, known_reason, outlook
 from dpu_operator.plan.conditions.summary import WARNINGS, good_status
 
 Data = Mapping[str, Any]
@@ -163,5 +163,5 @@ def explanation(reason: str, state: State) -> list[str]:
     known = known_reason(reason)
     meaning = [known.description] if known == reason else []
     if state is State.CHANGING:
-        return [USUALLY_RESOLVES if meaning and known.course is not Course.TRANSIENT else RESOLVES, *meaning]
+        return [outlook(reason), *meaning]
     return [f"{each} An administrator has to act." for each in meaning] if state is State.UNHEALTHY else meaning

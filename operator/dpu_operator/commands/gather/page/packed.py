@@ -10,7 +10,7 @@ from typing import Any
 from dpu_operator.commands.gather.page.causes import CSS_CLASSES, cause_link, explanation, state_of
 from dpu_operator.commands.status.plan.tenant import in_words
 from dpu_operator.model.health import State
-from dpu_operator.model.reasons import RESOLVES
+from dpu_operator.model.reasons import USUALLY_RESOLVES
 from dpu_operator.plan.maintenance.gate import GATE
 
 _NAMES = ("\x01", "\x02")
@@ -55,7 +55,7 @@ def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
             reason: (in_words(reason), *(" ".join(explanation(reason, state)) for state in _EXPLAINED))
             for reason in sorted({each["reason"] for each in causes})
         },
-        "resolves": RESOLVES,
+        "resolves": USUALLY_RESOLVES,
         "texts": list(texts.numbers),
         "links": list(links.numbers),
         "dpus": dpus,
