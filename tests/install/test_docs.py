@@ -62,7 +62,8 @@ def stage(site):
     lab.credentials.remove()
     lab.infra.admin.delete(mco.POOL, POOL)
     for name in DPUS:
-        lab.infra.admin.patch("v1/Node", name, {"metadata": {"labels": dict.fromkeys(DPU_LABELS)}})
+        as_joined = {"metadata": {"labels": dict.fromkeys(DPU_LABELS)}, "spec": {"taints": None}}
+        lab.infra.admin.patch("v1/Node", name, as_joined)
     lab.tenant.admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
     lab.start_hosts()
     return site.stage

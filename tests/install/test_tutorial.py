@@ -19,7 +19,7 @@ from tests.cluster.test_hosts import apply_change_when_permitted
 from tests.cluster.test_spec_hosts import simulated_probes
 from tests.install.test_docs import reader, stage
 from tests.unit.docpages import blocks, page, without
-from tools.lab import system_pods
+from tools.lab import machines, system_pods
 from tools.lab.hosts import sriov_operator
 from tools.lab.lab import DPUS
 from tools.lab.tenant.credentials import HOSTS
@@ -77,6 +77,9 @@ def own_pods(stage):
     system_pods.start_dns_pods(tenant)
     stage.wait(lambda: all(map(system_pods.are_scheduled, (infra, tenant))), "the clusters' own pods to have nodes")
     stage.wait(lambda: not system_pods.problems(infra), "the infra cluster's own pods to run")
+    system_pods.set_topology(infra, "HighlyAvailable")
+    system_pods.add_infra_workers(infra)
+    machines.add_host(tenant, tenant.get("v1/Node", "worker-0"), "worker-1", 1)
 
     def problems():
         return "\n".join([*system_pods.problems(infra), *system_pods.problems(tenant)])

@@ -342,6 +342,7 @@ FOLLOWED_BY = {
     "sign-images.md": "images/test_published.py",
     "replace-card.md": "install/test_releases.py",
     "olm-v1.md": "install/test_olm_v1.py",
+    "system-pods.md": "cluster/test_system_pods.py",
     "without-openshift.md": "install/test_plain.py",
     "tutorial.md": "install/test_tutorial.py",
     "quickstart.md": "lab/test_quickstart.py",

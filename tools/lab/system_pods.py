@@ -7,8 +7,10 @@ do the rest.
 from collections.abc import Iterator
 
 from tools.lab.cluster.client import Client, Object, is_ready, name_of, namespace_of
+from tools.lab.kubelets import simulated_nodes
 
 IMAGE = "dpu-lab.invalid/system-pod"
+INFRASTRUCTURE = "config.openshift.io/v1/Infrastructure"
 _LABEL = "dpu-lab.invalid/system-pod"
 _DPU_LABEL = "network.operator.openshift.io/dpu"
 _DNS, _INGRESS, _MONITORING = "openshift-dns", "openshift-ingress", "openshift-monitoring"
@@ -24,6 +26,22 @@ def install(admin: Client) -> None:
         admin.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account})
     for item in (*_dns(), *_routers(), *_monitoring()):
         admin.apply(item)
+
+
+def set_topology(admin: Client, topology: str) -> None:
+    """Record whether the cluster's own pods are `HighlyAvailable` or `SingleReplica`, as the installer does."""
+    version, _, kind = INFRASTRUCTURE.rpartition("/")
+    if admin.find(INFRASTRUCTURE, "cluster") is None:
+        admin.create({"apiVersion": version, "kind": kind, "metadata": {"name": "cluster"}, "spec": {}})
+    admin.patch(INFRASTRUCTURE, "cluster", {"status": {"infrastructureTopology": topology}}, None, "status")
+
+
+def add_infra_workers(admin: Client) -> None:
+    """Add `worker-0` and `worker-1`. They have no memory for the operator's pod, which needs a node that runs it."""
+    for index in range(_REPLICAS):
+        node = simulated_nodes.node(f"worker-{index}", f"198.51.100.{21 + index}", {})
+        node["status"]["allocatable"]["memory"] = "1Mi"
+        admin.create(node)
 
 
 def start_dns_pods(admin: Client) -> None:
