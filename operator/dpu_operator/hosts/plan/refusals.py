@@ -121,7 +121,7 @@ def no_spare_node_obstacle(free: Collection[str]) -> Problem | None:
         return None
     return host_problem(
         "No node would be left where the tenant's own pods can run: each is a host, cordoned or tainted.",
-        "Add two workers without a DPU, or one if the tenant's topology is SingleReplica.",
+        "Add a worker without a DPU, and a second one unless the tenant's topology is SingleReplica.",
     )
 
 

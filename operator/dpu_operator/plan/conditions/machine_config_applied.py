@@ -9,11 +9,12 @@ from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.ovnkube_ready import of_daemon_set
-from dpu_operator.plan.delivery import agent_daemonset, agent_rollout, disruption, pool_drains, pool_stall, pool_state
+from dpu_operator.plan.delivery import agent_daemonset, agent_rollout, disruption, pool_stall, pool_state
 from dpu_operator.plan.delivery.conflict import pool_name
 from dpu_operator.plan.delivery.machineconfig import ROLE_LABEL, labels, missing_in, ref_of
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
 from dpu_operator.plan.diff import is_ours
+from dpu_operator.plan.maintenance import pool_drains
 
 TYPE = "MachineConfigApplied"
 """True if the pool has DPUs, and all of them run the operator's MachineConfig. Without OpenShift, it is True if every
@@ -235,7 +236,7 @@ def _check_rollout(infra: InfraCluster, pool: Obj) -> Condition:
     pause = pool_state.paused(pool, reboots=outcome is None or outcome.effect is disruption.Effect.REBOOTED)
     if pause:
         return _with_disruption(_false(Reason.POOL_PAUSED, f"{so_far}, and {pause}"), outcome)
-    if stalled := pool_stall.message(infra):
+    if stalled := pool_stall.message(infra) or pool_drains.blocked(infra):
         return _false(Reason.POOL_STALLED, f"{so_far}. {stalled}")
     waits = f", not yet {progress.late}" if progress.late else ""
     condition = _false(

@@ -17,6 +17,7 @@ from dpu_operator.plan.delivery import agent_daemonset, pool_stall, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, pool_name
 from dpu_operator.plan.delivery.machineconfig import machine_config_name, ref_of
 from dpu_operator.plan.diff import is_ours
+from dpu_operator.plan.maintenance import pool_drains
 from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION, is_namespace_terminating, skips_wait
 
 
@@ -114,7 +115,7 @@ def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> RemovalProgress:
         return _wait(f"{so_far}. {degraded}{skip_hint}")
     if pause:
         return _wait(f"{so_far}, and {pause}{skip_hint}")
-    if stalled := pool_stall.message(infra):
+    if stalled := pool_stall.message(infra) or pool_drains.blocked(infra):
         return _wait(f"{so_far}. {stalled}{skip_hint}")
     return _wait(f"{so_far}{progress.late and ': '}{progress.late}.{skip_hint}")
 

@@ -1,4 +1,4 @@
-"""Whether unavailable DPUs or a blocked drain keep the machine-config-operator from updating the rest of their pool.
+"""Whether unavailable DPUs keep the machine-config-operator from updating the rest of their pool.
 
 It updates no node while `maxUnavailable` nodes of the pool are unavailable, whatever the cause
 (`getAllCandidateMachines` in its pkg/controller/node/node_controller.go).
@@ -10,13 +10,13 @@ from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import dig, name_of, parse_time, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
-from dpu_operator.plan.delivery import pool_drains, pool_state
+from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.pods import rollout
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD
 
 
 def blockers(infra: InfraCluster) -> set[str]:
-    """Return the DPUs at fault in a pool that is known to be stalled."""
+    """Return the DPUs at fault in a pool that is known to be stalled: the unavailable ones, or those in a drain."""
     draining = filter(pool_state.awaits_drain, pool_state.members(infra.pool.object, infra.nodes))
     return set(_unavailable(infra)) or set(map(name_of, draining))
 
@@ -31,7 +31,7 @@ def _unavailable(infra: InfraCluster) -> dict[str, str]:
 def message(infra: InfraCluster) -> str:
     """Return which DPUs stall the pool and what to do, or an empty string."""
     if not (found := _unavailable(infra)):
-        return pool_drains.blocked(infra)
+        return ""
     causes = listed([f"{dpu} is {state}" for dpu, state in found.items()])
     return (
         f"The pool is stalled: {causes}, and its maxUnavailable is {_limit(infra)}. "

@@ -23,7 +23,7 @@ NAMING_DELAY = dt.timedelta(minutes=1)
 _DOWN = (DrainStage.RELEASED, DrainStage.RETURNING)
 _DRAINING = (DrainStage.CORDON, DrainStage.LIST_PODS, DrainStage.EVICT)
 _SAFE_REMEDIES = {
-    Reason.EVICTION_REFUSED: "If a PodDisruptionBudget is the cause, add a replica elsewhere, or relax the budget.",
+    Reason.EVICTION_REFUSED: "For a PodDisruptionBudget, add a replica elsewhere, or relax the budget.",
     Reason.HOST_NOT_EMPTY: "Check that pod's finalizers, and the host's kubelet.",
     Reason.HOST_NOT_KNOWN: "Restore the operator's access to the tenant.",
     Reason.OTHER_HOSTS_AWAY: "Bring those hosts back, or raise spec.maintenance.maxUnavailable.",

@@ -18,6 +18,8 @@ from dpu_operator.plan.nodes.host_label import dpu_host_label
 
 _STATE_TAINTS = "node.kubernetes.io/"
 """The prefix of the taints by which Kubernetes mirrors a node's cordon and conditions."""
+_INFRA_ROLE = "node-role.kubernetes.io/infra"
+"""The taint of nodes that are set aside for routers and monitoring."""
 
 
 def lasting_taints(node: Obj | None) -> frozenset[str]:
@@ -28,8 +30,8 @@ def lasting_taints(node: Obj | None) -> frozenset[str]:
 
 
 def schedulable(nodes: Iterable[Obj]) -> list[str]:
-    """Return the nodes that accept any pod, whatever their role. A cordon is ignored, because each upgrade sets one."""
-    return sorted(name_of(node) for node in nodes if not lasting_taints(node))
+    """Return the nodes that accept the cluster's own pods. A cordon is ignored, because each upgrade sets one."""
+    return sorted(name_of(node) for node in nodes if lasting_taints(node) <= {_INFRA_ROLE})
 
 
 def in_tenant(tenant: TenantCluster, future_hosts: Iterable[str]) -> list[str]:
