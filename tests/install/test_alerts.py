@@ -23,6 +23,7 @@ from tests.unit.operator.plan.conditions.test_transitions import (
     expiring,
     first_node,
     set_release,
+    untainted,
     without_machines,
 )
 from tests.unit.operator.plan.features.test_holds import with_network
@@ -144,6 +145,7 @@ CASES = {
     "the kubeconfig expires tomorrow": (expiring, {"DPUTenantCredentialsNotValid": ("",)}),
     "the tenant has a primary network": (with_network, {"DPUTenantFeatureBreaksHosts": ("",)}),
     "a machine is degraded": (degraded, {"DPUMachineConfigNotApplied": ("",)}),
+    "a DPU has no taint": (untainted, {"DPUSystemPodsNotPlaced": ("",)}),
     "the pool is being updated": (lambda w: first_node(w, **{MCO + "currentConfig": "rendered-old"}), {}),
     "the pool is empty": (without_machines, {"DPUHostWithoutDPU": ("dpu-host-0", "dpu-host-1", "dpu-host-2")}),
     "a cordoned DPU stalls the pool": (stalled, {"DPUMachineConfigNotApplied": ("",)}),

@@ -69,9 +69,7 @@ def own_pods(stage):
     """Give both clusters OpenShift's own pods, with replicas on DPUs and on hosts. They must work in the end."""
     infra = stage.lab.infra.admin
     tenant = stage.lab.tenant.admin
-    reserved = {"spec": {"taints": [{"key": "node-role.kubernetes.io/master", "effect": "NoSchedule"}]}}
-    for name in ("master-0", "master-1", "master-2"):
-        tenant.patch("v1/Node", name, reserved)
+    system_pods.set_control_plane_schedulable(tenant, schedulable=False)
     for cluster in (infra, tenant):
         system_pods.install(cluster)
     system_pods.start_dns_pods(tenant)

@@ -15,6 +15,7 @@ from tools.lab.cluster.client import ApiError, Client, name_of
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.cluster.writegate import WriteGate
 from tools.lab.kubelets import faults
+from tools.lab.kubelets.simulated_nodes import DPU_TAINT
 from tools.lab.lab import DPUS
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs import binaries, directories, ports, processes
@@ -34,6 +35,7 @@ def daemon_set(name, **template):
     }
     pod = {
         "hostNetwork": True,
+        "tolerations": [DPU_TAINT],
         "affinity": affinity,
         "terminationGracePeriodSeconds": 1,
         "initContainers": [{"name": "wait", "image": "example.invalid/wait"}],

@@ -12,6 +12,7 @@ from tests.install.helm import RELEASE, Helm
 from tests.install.shell import Shell
 from tests.nodes.images import REGISTRY, Images
 from tests.unit.docpages import blocks, page, section
+from tools.lab import system_pods
 from tools.lab.cluster.client import name_of
 from tools.lab.nodes import network
 from tools.lab.nodes.lab import NodeLab, node_lab
@@ -141,6 +142,7 @@ def serve_one_host(site):
     """Install everything for a DPU without a card, with drains of its host, and wait until it is Ready."""
     lab = site.lab
     lab.keep_tenant_nodes(HOST, "worker-0")
+    system_pods.set_topology(lab.tenant.admin, "SingleReplica")
     _, dpu = site.add_nodes(lab.infra, infra_0=10, dpu_0=20)
     dpu.sh("ovs-vsctl add-br br-ex")
     site.add_nodes(lab.tenant, worker_0=30, dpu_host_0=31)

@@ -5,6 +5,7 @@ import copy
 import dataclasses
 import datetime as dt
 import json
+import math
 from importlib import resources
 from pathlib import Path
 
@@ -62,7 +63,8 @@ def worlds(dpus: int, tenants: int) -> list[World]:
             gates_complete=True,
         )
         hosts = [_node(example["dpu-host-0"], f"host-{n}", _address(20, place)) for place, n in enumerate(numbers)]
-        workers = [_worker(example["worker-0"], place // RACK) for place in range(0, len(hosts), RACK)]
+        racks = max(2, math.ceil(len(hosts) / RACK))  # a tenant needs two workers for its own pods
+        workers = [_worker(example["worker-0"], rack) for rack in range(racks)]
         theirs = dataclasses.replace(tenant, nodes=(*hosts, *workers), drain_permissions=DrainPermissions(()))
         found.append((_applied(own, theirs), theirs))
     return found

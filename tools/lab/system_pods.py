@@ -36,6 +36,14 @@ def set_topology(admin: Client, topology: str) -> None:
     admin.patch(INFRASTRUCTURE, "cluster", {"status": {"infrastructureTopology": topology}}, None, "status")
 
 
+def set_control_plane_schedulable(admin: Client, *, schedulable: bool) -> None:
+    """Set or remove the control plane's taint (machine-config-operator, pkg/controller/node/node_controller.go)."""
+    role = "node-role.kubernetes.io/master"
+    taints = None if schedulable else [{"key": role, "effect": "NoSchedule"}]
+    for node in admin.list("v1/Node", labels=role):
+        admin.patch("v1/Node", name_of(node), {"spec": {"taints": taints}})
+
+
 def add_infra_workers(admin: Client) -> None:
     """Add `worker-0` and `worker-1`. They have no memory for the operator's pod, which needs a node that runs it."""
     for index in range(_REPLICAS):

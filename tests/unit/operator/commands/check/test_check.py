@@ -158,7 +158,9 @@ def test_a_kubeconfig_for_the_dpus_lacks_nothing(capsys, kubeconfig):
 
 def test_optional_permissions_may_be_missing(capsys, kubeconfig):
     names = [key.object_name for key in OPTIONAL]
-    refuse(forbidden(*((verb, name) for verb in check.VERBS for name in names)))
+    by_name = forbidden(*((verb, name) for verb in check.VERBS for name in names))
+    # Two objects have the name `cluster`.
+    refuse(lambda verb, ref: None if ref == TenantKey.OPERATOR_NETWORK.ref("") else by_name(verb, ref))
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
     assert (code, err) == (0, "")
     assert out.count("missing list,watch") == len(names)

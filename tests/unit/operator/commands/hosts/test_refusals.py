@@ -73,7 +73,7 @@ def test_host_of_another_resource_does_not_count(clusters):
 
 
 def test_single_remaining_worker_is_a_warning(clusters):
-    pair = "worker-0 is the only node"
+    pair = "has only worker-0 left"
     assert any(pair in note for note in clusters.plan().notes)
     clusters.spec("master-0", taints=None)  # a schedulable control plane node counts too
     assert not any(pair in note for note in clusters.plan().notes)

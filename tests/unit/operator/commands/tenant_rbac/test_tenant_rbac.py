@@ -85,7 +85,8 @@ def test_operator_may_read_everything_it_watches(capsys, release, tenant):
 
 
 def test_interconnect_grants_nothing_unused(capsys):
-    assert operator_permissions(printed(capsys, *NODES)) == wanted(watched_objects(example_tenant()))
+    with_one_worker = {*watched_objects(example_tenant()), TenantKey.INFRASTRUCTURE}
+    assert operator_permissions(printed(capsys, *NODES)) == wanted(with_one_worker)
 
 
 def test_older_tenants_add_only_upgrade_permissions(capsys):

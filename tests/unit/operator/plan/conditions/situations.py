@@ -35,5 +35,6 @@ def situation(**changes):
         "waits": (),
         "maintenance": None,
         "reboots": None,
+        "system_pods": None,
     }
     return Situation(**parts | changes)

@@ -95,8 +95,9 @@ def test_rejected_eviction_has_message_and_override():
 
     assert drains(world, refused) == (
         "False dpu-0 is waiting to go down, because pod shop/web-1 can't be evicted from its host host-0 "
-        "(It would violate the "
-        f"budget). To let dpu-0 go down anyway: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-0 --type=merge "
+        "(It would violate the budget). "
+        "For a PodDisruptionBudget, add a replica elsewhere, or relax the budget. "
+        f"To let dpu-0 go down anyway: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-0 --type=merge "
         """-p '{"metadata":{"finalizers":null}}'`."""
     )
 

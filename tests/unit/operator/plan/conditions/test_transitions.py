@@ -63,6 +63,16 @@ def observed(world, **fields):
     world.infra_changes |= fields
 
 
+def untainted(world):
+    world.edit(world.nodes()[0], lambda node: node["spec"].pop("taints"))
+
+
+def misplaced(world, node="dpu-0", owner="StatefulSet"):
+    owners = [{"kind": owner, "controller": True}]
+    metadata = {"name": "a", "namespace": "openshift-monitoring", "ownerReferences": owners}
+    observed(world, misplaced_pods=({"metadata": metadata, "spec": {"nodeName": node}},))
+
+
 MCO = "machineconfiguration.openshift.io/"
 
 # condition, status, reason, and the change that causes it
@@ -149,6 +159,14 @@ TRANSITIONS = [
     ),
     ("HostsConfigured", "False", "NotReported", lambda w: first_node(w, **{"dpu.openshift.io/agent-state": ""})),
     ("HostsConfigured", "False", "NoMachines", without_machines),
+    ("SystemPodsPlaced", "False", "DpuTaintMissing", untainted),
+    ("SystemPodsPlaced", "False", "PodsOnDpus", misplaced),
+    (
+        "SystemPodsPlaced",
+        "Unknown",
+        "NotObservedYet",
+        lambda w: observed(w, misplaced_pods_visibility=Visibility.UNSEEN),
+    ),
     ("VersionAligned", "False", "VersionDiffers", lambda w: set_release(w, "4.20.9")),
     ("VersionAligned", "Unknown", "TenantVersionUnknown", forgotten),
     ("Available", "False", "NoPodReady", lambda w: w.daemon_set_controller(ready=0)),

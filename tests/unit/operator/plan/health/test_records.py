@@ -111,6 +111,27 @@ def test_drain_belongs_to_its_dpu():
     assert "cordoned" in record(seen).fact(Subject.HOST).message
 
 
+def test_refused_eviction_is_not_said_to_resolve():
+    seen = world()
+    faults.drained(seen)
+    seen.infra_changes["gates_complete"] = False  # this world has no gate pods
+    seen.tenant = dataclasses.replace(seen.tenant, refusals={HOST: "A budget forbids it."})
+    advice = text(observed(seen), record(seen))[-1]
+    assert advice.startswith("This may not end without an administrator.")
+    assert "relax the budget" in advice
+
+
+def test_update_behind_a_blocked_drain_is_not_in_progress():
+    seen = world()
+    faults.drained(seen)
+    patch_dpu(seen, note(mco_rules.CURRENT, "rendered-old"))
+    seen.infra_changes["gates_complete"] = False
+    assert record(seen).fact(Subject.CONFIGURATION).state is State.CHANGING
+    seen.tenant = dataclasses.replace(seen.tenant, refusals={HOST: "A budget forbids it."})
+    an_hour_later(seen)
+    assert record(seen).fact(Subject.CONFIGURATION).state is State.WAITING
+
+
 def test_blocked_drain_precedes_the_degraded_daemon():
     seen = world()
     faults.drained(seen)

@@ -25,6 +25,7 @@ from dpu_shared import node_report
 from tests.unit.operator.worlds import IMAGE, OPERAND, TREE
 from tools.bench.worlds import worlds
 from tools.lab.cluster import mco_rules
+from tools.lab.kubelets.simulated_nodes import DPU_TAINT
 
 MCO = "machineconfiguration.openshift.io/"
 CORDON = {"spec": {"unschedulable": True}}
@@ -218,6 +219,7 @@ _CRASHED = container(restartCount=5, lastState={"terminated": {"exitCode": 1, "m
 _GATEWAY = json.dumps({"default": {"ip-addresses": ["10.20.0.2/24"], "next-hops": ["10.20.0.9"]}})
 
 
+MEMORY_PRESSURE = {"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}
 SINGLE_DPU_CHANGES = {
     "agent is degraded": lambda sim, n: sim.dpu(n, note(node_report.STATE, "Degraded")),
     "agent is ready": lambda sim, n: sim.dpu(n, note(node_report.STATE, "Ready")),
@@ -233,7 +235,7 @@ SINGLE_DPU_CHANGES = {
     "DPU is uncordoned": lambda sim, n: sim.dpu(n, note(f"{MCO}desiredDrain", None) | at("spec unschedulable", None)),
     "DPU is never drained": lambda sim, n: sim.dpu(n, note(f"{MCO}controlPlaneTopology", "SingleReplica")),
     "DPU is down": lambda sim, n: sim.dpu(n, ready("Unknown")),
-    "DPU is tainted": lambda sim, n: sim.dpu(n, at("spec taints", [{"key": f"k{n}", "effect": "NoSchedule"}])),
+    "DPU is short of memory": lambda sim, n: sim.dpu(n, at("spec taints", [DPU_TAINT, MEMORY_PRESSURE])),
     "DPU reboots": SimulatedClusters.reboots,
     "machine is updated": lambda sim, n: sim.runs(n, sim.target),
     "machine is behind": lambda sim, n: sim.runs(n, "rendered-older"),
@@ -283,6 +285,7 @@ SINGLE_DPU_CHANGES = {
 
 GLOBAL_CHANGES = {
     "DPU is deleted": lambda sim, n: sim.nodes.pop(f"dpu-{n}", None),
+    "DPU is tainted": lambda sim, n: sim.dpu(n, at("spec taints", [{"key": f"k{n}", "effect": "NoSchedule"}])),
     "DPU loses its label": lambda sim, n: sim.dpu(n, at("metadata labels", {DPU_LABEL: None})),
     "DPU gets a role": lambda sim, n: sim.dpu(n, at("metadata labels node-role.kubernetes.io/infra", "")),
     "DPU gets another host": lambda sim, n: sim.dpu(n, note(TENANT_NODE_ANNOTATION, f"host-{n + 1}")),

@@ -10,6 +10,7 @@ from dpu_operator.model.kinds import (
     DAEMON_SET,
     DEPLOYMENT,
     DISRUPTION_BUDGET,
+    INFRASTRUCTURE,
     MACHINE_CONFIG,
     NAMESPACE,
     NETWORK_ATTACHMENT,
@@ -169,8 +170,13 @@ HARMLESS = {
 }
 
 
+def set_topology(world, topology):
+    world.tenant.put(obj(INFRASTRUCTURE, "cluster", status={"infrastructureTopology": topology}))
+
+
 @pytest.fixture(autouse=True)
-def tainted_control_plane(world):
+def single_worker(world):
+    set_topology(world, "SingleReplica")
     for number in range(3):
         world.spec(f"master-{number}", taints=[{"key": "node-role.kubernetes.io/master", "effect": "NoSchedule"}])
 
@@ -201,6 +207,28 @@ def test_whole_selection_is_checked_before_the_first_eviction(world, command):
     assert findings(command) == []
     assert "shop/deployment/web" in command.confirmed(*ALL, code=3).err
     assert world.tenant.writes == []
+
+
+def test_highly_available_tenant_keeps_two_nodes(world, command):
+    set_topology(world, "HighlyAvailable")
+    assert findings(command) == [], "the other hosts still run ordinary pods"
+    assert "has only worker-0 left for its own pods" in command.confirmed(*ALL, code=3).err
+    assert world.tenant.writes == []
+    command(*ALL, "--dry-run", "--allow-stranded", "all", code=0)
+    world.spec("master-0", taints=None)
+    command(*ALL, "--dry-run", code=0)
+
+
+@pytest.mark.parametrize(("namespace", "code"), [("openshift-monitoring", 3), (SHOP, 0)])
+def test_pair_of_openshift_needs_another_worker(world, command, namespace, code):
+    for node in (HOST, "worker-0"):
+        each = replica(f"web-{node}", node, affinity=APART)
+        each["metadata"]["namespace"] = namespace
+        world.tenant.put(each)
+    output = command(*ALL, "--dry-run", code=code).out
+    (line,) = (line for line in output.splitlines() if "would lose replicas" in line)
+    assert line.endswith("Add a worker without a DPU on which it can run.") == bool(code)
+    assert ("--allow-stranded" in line) != bool(code)
 
 
 def test_budget_that_a_later_host_cannot_meet_is_named(world, command):
