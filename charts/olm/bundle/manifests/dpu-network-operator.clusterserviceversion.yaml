@@ -466,6 +466,22 @@ spec:
         - apiGroups:
           - config.openshift.io
           resources:
+          - infrastructures
+          resourceNames:
+          - cluster
+          verbs:
+          - list
+          - watch
+        - apiGroups:
+          - ''
+          resources:
+          - pods
+          verbs:
+          - list
+          - watch
+        - apiGroups:
+          - config.openshift.io
+          resources:
           - imagedigestmirrorsets
           - imagetagmirrorsets
           verbs:

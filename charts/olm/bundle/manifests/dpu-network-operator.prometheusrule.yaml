@@ -98,6 +98,18 @@ spec:
           The MachineConfig of {{ $labels.resource }} is not being applied to its pool. Condition MachineConfigApplied
           shows why. Usually the pool is paused, or a DPU is cordoned, down or degraded: check `oc get mcp`.
         runbook: docs/troubleshooting.md#machineconfigapplied
+    - alert: DPUSystemPodsNotPlaced
+      expr: |
+        max by (namespace, resource) (dpu_operator_condition{type="SystemPodsPlaced", status="False"})
+      for: 30m
+      labels:
+        severity: warning
+      annotations:
+        summary: A cluster's own pods lack nodes on which they work.
+        description: |
+          The hosts of {{ $labels.resource }} are not affected, but the next upgrade of the infra or tenant cluster may
+          not finish. Condition SystemPodsPlaced in `oc get okc -A -o yaml` has the cause and the remedy.
+        runbook: docs/troubleshooting.md#systempodsplaced
     - alert: DPUNotReady
       expr: |
         max by (namespace, resource, dpu) (
