@@ -11,6 +11,7 @@ import sys
 from tests.ovn.pod import Machine
 from tests.ovn.real import card
 from tests.ovn.real.network import in_namespace
+from tools.lab import system_pods
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import ApiError
 from tools.lab.cluster.openshift import Definitions
@@ -144,6 +145,7 @@ class Cluster:
         types = Definitions(tuple(_definition(*each) for each in _TYPES))
         types.install(self.tenant)
         workers.install(self.tenant, ())
+        system_pods.set_topology(self.tenant, "SingleReplica")  # it keeps only one ordinary worker
         port = {"name": card.PORT, "mac": card.PORT_MAC, "totalvfs": len(card.FUNCTIONS)}
         self.tenant.apply(workers.card_state(self.tenant.get("v1/Node", HOST), **port))
         self.tenant.patch("v1/Node", HOST, {"metadata": {"annotations": {mco_rules.REAL: ""}}})

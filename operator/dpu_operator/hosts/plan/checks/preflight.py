@@ -7,13 +7,14 @@ from dpu_operator.hosts.model import Readiness
 from dpu_operator.hosts.plan import drift, machine_config, refusals, steps, take_back, virtual_functions, workloads
 from dpu_operator.hosts.plan.changes import unserved
 from dpu_operator.hosts.plan.checks import card, dpus, features, health_checks, inheritance, pools, underlay
-from dpu_operator.hosts.plan.checks.placement import Placement
+from dpu_operator.hosts.plan.checks.placement import Placement, is_part_of_openshift
 from dpu_operator.hosts.plan.checks.result import POOL_CHECK, Finding, check, failed, pending, warning
 from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
 from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.model.checks import CheckLine, CheckResult
+from dpu_operator.model.fields import full_name
 from dpu_operator.model.kinds import SRIOV_NODE_STATE
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.prose import listed
@@ -21,6 +22,9 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import hosts_command, is_in_transition
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import detect
+
+_NOT_NEEDED_ON_HOSTS = ("openshift-dns/", "openshift-ingress-canary/")
+"""The namespaces of DaemonSets that every tenant has, and that serve a host's pods from the other nodes."""
 
 
 def before_hand_over(
@@ -144,7 +148,13 @@ def _unmanaged_pods(host: HostState) -> Iterator[Finding]:
 
 def _daemon_sets(host: HostState) -> Iterator[Finding]:
     pods = workloads.daemon_set_pods(host)
-    kept_off = [pod for pod in pods if not workloads.tolerates_taint(pod)]
+    intolerant = [pod for pod in pods if not workloads.tolerates_taint(pod)]
+    missed = [pod for pod in intolerant if not full_name(pod).startswith(_NOT_NEEDED_ON_HOSTS)]
+    if names := workloads.list_daemon_sets(pod for pod in missed if is_part_of_openshift(full_name(pod))):
+        yield warning(
+            f"The taint will keep {names} off {host.name}. Only the settings of their operators can add a toleration."
+        )
+    kept_off = [pod for pod in missed if not is_part_of_openshift(full_name(pod))]
     allow = f"{hosts_command('workload NAMESPACE/daemonset/NAME')} adds the toleration."
     has_policies = virtual_functions.has_policies(detect(host.side.tenant).minor)
     if names := workloads.list_daemon_sets(pod for pod in kept_off if not workloads.has_pod_network(pod)):

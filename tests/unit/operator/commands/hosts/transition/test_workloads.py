@@ -231,6 +231,16 @@ def test_pair_of_openshift_needs_another_worker(world, command, namespace, code)
     assert ("--allow-stranded" in line) != bool(code)
 
 
+@pytest.mark.parametrize(("namespace", "warnings"), [("openshift-dns", 0), ("openshift-logging", 1)])
+def test_daemon_set_of_openshift_is_not_to_be_patched(world, command, namespace, warnings):
+    each = pod("agent", owner="DaemonSet")
+    each["metadata"]["namespace"] = namespace
+    world.tenant.put(each)
+    found = findings(command)
+    assert len(found) == warnings
+    assert "hosts workload" not in str(found)
+
+
 def test_budget_that_a_later_host_cannot_meet_is_named(world, command):
     deploy(world, HOSTS, affinity=APART)
     budget(world, expected=3, desired=2, healthy=3)
