@@ -136,7 +136,14 @@ def test_bond_reports_members_without_lacp_partner(vm):
     assert (dpu.dry_run(vm).steps, dpu.ports(vm)) == ([], ["bond0", "c1pf0hpf"])
 
 
-def test_lost_bond_offload_is_repaired(vm):
+QDISC_LOSSES = {
+    "restart": "systemctl restart --job-mode=ignore-dependencies ovs-vswitchd",
+    "deletion": "tc qdisc del dev bond0 ingress",
+}
+
+
+@pytest.mark.parametrize("cause", QDISC_LOSSES)
+def test_lost_bond_offload_is_repaired(vm, cause):
     """The guest has Open vSwitch 3.1.0, which leaves the previous process's flows on the bond's ports."""
     bonded(vm)
     vm.service("traffic", f"exec ip netns exec host ping -q -i 0.2 {WIRE_ADDRESS}")
@@ -147,7 +154,7 @@ def test_lost_bond_offload_is_repaired(vm):
             timeout=dpu.SOON,
         )
         assert dpu.dry_run(vm).reasons == []
-        vm.sh("systemctl restart --job-mode=ignore-dependencies ovs-vswitchd")
+        vm.sh(QDISC_LOSSES[cause])
         assert "ingress_block" not in vm.sh("tc qdisc show dev bond0")
         identity = vm.sh("ovs-vsctl get interface bond0 _uuid ofport")
         block = int(vm.sh("cat /sys/class/net/bond0/ifindex"))
