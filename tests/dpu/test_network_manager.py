@@ -155,6 +155,16 @@ def test_refresh_keeps_port_and_bridge_keys(vm, refresh):
         assert (rows(vm), bridge_keys(vm)) == (before, keys)
 
 
+def test_uplink_returns_after_leaving_the_datapath(first_numbers, vm):
+    """`ReattachBond` does this to a port of NetworkManager's, which must not deactivate its connection."""
+    before = rows(vm)
+    vm.sh("ovs-appctl dpctl/del-if system@ovs-system p0")
+    renew_lease(vm)
+    assert rows(vm) == before
+    assert numbers(vm) == first_numbers
+    assert dpu.host_reaches_wire(vm)
+
+
 def test_new_representor_is_left_unmanaged(first_numbers, vm):
     # After a rebuild, the guest's Open vSwitch 3.1.0 may be unable to delete br-ex's flows, including those that lead
     # to the old representor. 3.1.1 corrects that (lib/netdev-offload-tc.c, `del_filter_and_ufid_mapping`).
