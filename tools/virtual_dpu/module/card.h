@@ -32,7 +32,9 @@ struct card_function;
 struct card_netdev {
 	struct card_function *fn; /* NULL on the host's and the wire's side */
 	struct net_device __rcu *peer;
+	struct net_device __rcu *bypass; /* of the wire: the host, while an eswitch in legacy mode forwards to it */
 	bool uplink;
+	bool host; /* one of the host's own functions */
 	u32 channels;
 };
 
@@ -72,6 +74,10 @@ struct card_function {
 	struct card_port host_vf[CARD_MAX_VFS];
 	u8 vfs;
 	bool host_pf_present;
+	bool legacy_eswitch; /* set up, although in legacy mode */
+	bool host_booting;
+	unsigned long host_gives_up; /* in jiffies */
+	u32 host_pf_pages;
 	struct card_health fw;
 	struct card_health fw_fatal;
 	struct card_health tx; /* of the physical port */
@@ -119,7 +125,14 @@ void card_eswitch_stop(struct card_function *fn);
 void card_eswitch_hold(struct card_function *fn, u32 ms);
 int card_eswitch_enter(struct card_function *fn, u16 mode);
 
+/* host.c */
+int card_host_follow_eswitch(struct card_function *fn);
+int card_host_probe(struct card_function *fn, unsigned int timeout_ms);
+int card_legacy_eswitch_set(struct card_function *fn, bool on);
+
 /* ports.c */
+int card_host_netdev_create(struct card_function *fn);
+void card_host_netdev_destroy(struct card_function *fn);
 int card_ports_create(struct card_function *fn);
 void card_ports_destroy(struct card_function *fn);
 int card_representors_create(struct card_function *fn);
@@ -138,6 +151,7 @@ void card_physical_port_unregister(struct card_function *fn);
 struct net_device *card_netdev_alloc(struct card_function *fn, const char *name, unsigned char assigned);
 void card_netdev_join(struct net_device *a, struct net_device *b);
 void card_netdev_part(struct net_device *a, struct net_device *b);
+void card_netdev_bypass(struct net_device *wire, struct net_device *host);
 
 /* lag.c */
 void card_lag_init(void);

@@ -30,6 +30,8 @@ int card_eswitch_enter(struct card_function *fn, u16 mode)
 {
 	int err = 0;
 
+	/* Even a change that fails has taken the eswitch down first (eswitch_offloads.c, mlx5_devlink_eswitch_mode_set). */
+	card_legacy_eswitch_set(fn, false);
 	if (mode == fn->mode)
 		return 0;
 	cancel_delayed_work(&fn->late_host_pf);
@@ -42,7 +44,7 @@ int card_eswitch_enter(struct card_function *fn, u16 mode)
 	if (err)
 		fn->mode = DEVLINK_ESWITCH_MODE_LEGACY;
 	card_uplink_follow_mode(fn);
-	return err;
+	return card_host_follow_eswitch(fn) ?: err;
 }
 
 static int mode_get(struct devlink *devlink, u16 *mode)

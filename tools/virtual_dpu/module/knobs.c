@@ -122,6 +122,32 @@ static int host_pf_write(struct card_function *fn, char *text)
 	return err ? err : card_host_pf_set(fn, value);
 }
 
+static int host_probe_ms_read(struct card_function *fn, char *text)
+{
+	return scnprintf(text, ROOM, "%u\n", fn->host_booting && time_before(jiffies, fn->host_gives_up));
+}
+
+static int host_probe_ms_write(struct card_function *fn, char *text)
+{
+	long value;
+	int err = whole(text, 1, 600000, &value);
+
+	return err ? err : card_host_probe(fn, value);
+}
+
+static int legacy_eswitch_read(struct card_function *fn, char *text)
+{
+	return scnprintf(text, ROOM, "%u\n", fn->legacy_eswitch);
+}
+
+static int legacy_eswitch_write(struct card_function *fn, char *text)
+{
+	long value;
+	int err = whole(text, 0, 1, &value);
+
+	return err ? err : card_legacy_eswitch_set(fn, value);
+}
+
 static int carrier_read(struct card_function *fn, char *text)
 {
 	return scnprintf(text, ROOM, "%u\n", fn->carrier);
@@ -231,6 +257,8 @@ static const struct knob knobs[] = {
 	{ "host_vfs", host_vfs_read, host_vfs_write },
 	{ "host_pf", host_pf_read, host_pf_write },
 	{ "host_pf_late_ms", host_pf_late_ms_read, host_pf_late_ms_write },
+	{ "host_probe_ms", host_probe_ms_read, host_probe_ms_write },
+	{ "legacy_eswitch", legacy_eswitch_read, legacy_eswitch_write },
 	{ "carrier", carrier_read, carrier_write },
 	{ "lag", lag_read, lag_write },
 	{ "stored_firmware", stored_firmware_read, stored_firmware_write },

@@ -60,6 +60,7 @@ void card_lag_create(struct card_function *fn)
 	folder = debugfs_create_dir("lag", fn->driver_debugfs);
 	debugfs_create_file("state", 0444, folder, fn, &state_fops);
 	debugfs_create_file("type", 0444, folder, fn, &type_fops);
+	debugfs_create_u32("fw_pages_host_pf", 0400, debugfs_create_dir("pages", fn->driver_debugfs), &fn->host_pf_pages);
 }
 
 void card_lag_destroy(struct card_function *fn)

@@ -16,6 +16,13 @@ static netdev_tx_t transmit(struct sk_buff *skb, struct net_device *dev)
 	struct net_device *peer;
 
 	rcu_read_lock();
+	peer = rcu_dereference(priv->bypass);
+	if (peer) {
+		struct sk_buff *copy = skb_copy(skb, GFP_ATOMIC);
+
+		if (copy)
+			dev_forward_skb(peer, copy);
+	}
 	peer = rcu_dereference(priv->peer);
 	if (!peer || !netif_running(peer) || !netif_carrier_ok(dev)) {
 		kfree_skb(skb);
@@ -30,14 +37,36 @@ static netdev_tx_t transmit(struct sk_buff *skb, struct net_device *dev)
 	return NETDEV_TX_OK;
 }
 
+/* A function of the host has a link while its representor is up (en_rep.c, mlx5e_rep_open). */
+static void host_link(struct net_device *dev, bool on)
+{
+	if (!dev || !((struct card_netdev *)netdev_priv(dev))->host)
+		return;
+	if (on)
+		netif_carrier_on(dev);
+	else
+		netif_carrier_off(dev);
+}
+
+static void peer_link(struct net_device *dev, bool on)
+{
+	struct card_netdev *priv = netdev_priv(dev);
+
+	rcu_read_lock();
+	host_link(rcu_dereference(priv->peer), on);
+	rcu_read_unlock();
+}
+
 static int open(struct net_device *dev)
 {
+	peer_link(dev, true);
 	netif_start_queue(dev);
 	return 0;
 }
 
 static int stop(struct net_device *dev)
 {
+	peer_link(dev, false);
 	netif_stop_queue(dev);
 	return 0;
 }
@@ -199,6 +228,7 @@ static void point(struct net_device *dev, struct net_device *peer)
 	struct card_netdev *priv = netdev_priv(dev);
 
 	rcu_assign_pointer(priv->peer, peer);
+	host_link(dev, peer && netif_running(peer));
 }
 
 void card_netdev_join(struct net_device *a, struct net_device *b)
@@ -216,4 +246,15 @@ void card_netdev_part(struct net_device *a, struct net_device *b)
 		point(a, NULL);
 	if (b)
 		point(b, NULL);
+}
+
+/* Connect the host straight to the wire, beside the uplink. NULL ends that for the wire's frames. */
+void card_netdev_bypass(struct net_device *wire, struct net_device *host)
+{
+	struct card_netdev *priv = netdev_priv(wire);
+
+	rcu_assign_pointer(priv->bypass, host);
+	if (host)
+		point(host, wire);
+	host_link(host, true);
 }

@@ -55,6 +55,10 @@ static int far_create(struct card_port *port, const char *name)
 	if (!dev)
 		return -ENOMEM;
 	eth_hw_addr_set(dev, port->hw_addr);
+	if (port != &port->fn->uplink) {
+		((struct card_netdev *)netdev_priv(dev))->host = true;
+		netif_carrier_off(dev);
+	}
 	err = register_netdev(dev);
 	if (err) {
 		free_netdev(dev);
@@ -182,25 +186,41 @@ void card_representors_destroy(struct card_function *fn)
 	representor_destroy(&fn->host_pf);
 }
 
-int card_host_pf_set(struct card_function *fn, bool present)
+int card_host_netdev_create(struct card_function *fn)
 {
 	char name[IFNAMSIZ];
 	int err;
 
+	snprintf(name, sizeof(name), "hostpf%u", fn->pf);
+	err = far_create(&fn->host_pf, name);
+	card_netdev_join(fn->host_pf.netdev, fn->host_pf.far);
+	return err;
+}
+
+void card_host_netdev_destroy(struct card_function *fn)
+{
+	card_netdev_bypass(fn->uplink.far, NULL);
+	far_destroy(&fn->host_pf);
+}
+
+int card_host_pf_set(struct card_function *fn, bool present)
+{
+	int err;
+
 	if (present == fn->host_pf_present)
 		return 0;
+	fn->host_booting = false;
 	if (!present) {
 		fn->host_pf_present = false;
 		representor_destroy(&fn->host_pf);
-		far_destroy(&fn->host_pf);
-		return 0;
+		card_host_netdev_destroy(fn);
+		return card_host_follow_eswitch(fn);
 	}
-	snprintf(name, sizeof(name), "hostpf%u", fn->pf);
-	err = far_create(&fn->host_pf, name);
+	err = card_host_netdev_create(fn);
 	if (err)
 		return err;
 	fn->host_pf_present = true;
-	return card_host_pf_show(fn);
+	return card_host_pf_show(fn) ?: card_host_follow_eswitch(fn);
 }
 
 int card_host_vfs_set(struct card_function *fn, unsigned int count)
