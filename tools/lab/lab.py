@@ -14,7 +14,7 @@ from tools import yamlfiles
 from tools.lab.cluster import mco, openshift
 from tools.lab.cluster.client import is_ready, name_of, namespace_of
 from tools.lab.cluster.controlplane import ControlPlane
-from tools.lab.hosts import stand_ins, workers
+from tools.lab.hosts import cards, stand_ins, workers
 from tools.lab.kubelets import faults, simulated_nodes
 from tools.lab.kubelets.runner import start_kubelets
 from tools.lab.tenant.credentials import HOSTS, TenantCredentials, cluster_release
@@ -154,6 +154,7 @@ class Lab:
         """Turn the tenant's hosts into ordinary workers that can be handed over, and let the tenant run Deployments.
 
         Without this, the hosts are Nodes that look handed over and never change, which is all that most tests need.
+        Their DPUs connect them, as NVIDIA's own system does, until `install_dpus`.
         """
         workers.install(self.tenant.admin, hosts)
         self.tenant.start_controller_manager(",".join(f"{name}-controller" for name in _WORKLOAD_CONTROLLERS))
@@ -177,6 +178,15 @@ class Lab:
             return sum(map(is_ready, pods)) == len(hosts)
 
         eventually(running, "the hosts to run their own ovnkube", timeout=timeout)
+
+    def install_dpus(self, hosts: Sequence[str] = HOSTS) -> None:
+        """Replace NVIDIA's system on these hosts' DPUs with plain RHCOS, which cuts them off until the agent runs."""
+        for host in hosts:
+            cards.set_connected(self.infra.admin, cards.dpu_in(host), connected=False)
+        eventually(
+            lambda: not any(is_ready(self.tenant.admin.get("v1/Node", host)) for host in hosts),
+            "the hosts to lose their network",
+        )
 
     def simulate_only_cordoned_hosts(self) -> None:
         """Leave the other hosts as they are from now on. A pass over a hundred hosts takes seconds."""

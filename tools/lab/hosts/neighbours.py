@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from tools.lab.cluster import daemon_rules, mco, mco_rules
 from tools.lab.cluster.client import Client, Object, annotations_of, is_ready, name_of, namespace_of
-from tools.lab.hosts import ovnkube, sriov_operator
+from tools.lab.hosts import cards, ovnkube, sriov_operator
 from tools.lab.hosts.workers import NETWORK_LABEL, daemon_set_pod
 from tools.lab.kubelets import faults, kubelet
 from tools.lab.tenant.tenant import NAMESPACE
@@ -28,6 +28,7 @@ class _DpuPod:
 
 def step(tenant: Client, infra: Client, hosts: Collection[str], *, only_cordoned: bool = False) -> None:
     """Bring the pods and Nodes of the hosts, and the pods on their DPUs, in line with the state of both clusters."""
+    cards.step(tenant, infra, hosts)
     for pod in tenant.list("v1/Pod"):
         if "deletionTimestamp" in pod["metadata"]:
             kubelet.sync_pod(tenant, pod)

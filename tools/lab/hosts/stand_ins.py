@@ -27,7 +27,7 @@ class StandIns:
         tenant_kinds = ("v1/Node", "v1/Pod", sriov_operator.POLICY, sriov_operator.CONFIG)
         self._informers = [
             *(Informer(tenant_watcher, kind, self._wake.set) for kind in tenant_kinds),
-            *(Informer(infra_watcher, kind, self._wake.set) for kind in ("v1/Pod", "v1/ConfigMap")),
+            *(Informer(infra_watcher, kind, self._wake.set) for kind in ("v1/Node", "v1/Pod", "v1/ConfigMap")),
         ]
         self._thread = threading.Thread(target=self._run, name="dpu-lab-hosts", daemon=True)
         self._mco = mco.MachineConfigOperator(tenant)
