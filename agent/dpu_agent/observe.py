@@ -192,7 +192,11 @@ def _function(
             # If devlink is missing altogether, report that once instead of for each function.
             collector.record_error("devlink" if error.errno == errno.ENOENT else address, error)
     infiniband = mode is EswitchMode.UNSUPPORTED and machine.sysfs.infiniband(address)
-    return PciFunction(address=address, device=device, driver=driver, mode=mode, ports=ports, infiniband=infiniband)
+    function = PciFunction(address=address, device=device, driver=driver, mode=mode, ports=ports, infiniband=infiniband)
+    if mode in (EswitchMode.SWITCHDEV, EswitchMode.UNSUPPORTED):
+        return function
+    sysfs = machine.sysfs
+    return replace(function, has_own_vfs=sysfs.has_own_vfs(address), host_pf_pages=sysfs.host_pf_pages(address))
 
 
 def _in_bond(

@@ -324,6 +324,20 @@ def test_lag_state_is_read_from_debugfs(tree, state, kind, expected):
     assert tree.sysfs.lag("0000:03:00.0") == expected
 
 
+@pytest.mark.parametrize(("text", "pages"), [("4096\n", 4096), ("0\n", 0), (None, 0)])
+def test_host_pages_are_read_from_debugfs(tree, text, pages):
+    if text:
+        tree.write(tree.paths.sys / "kernel/debug/mlx5/0000:03:00.0/pages/fw_pages_host_pf", text)
+    assert tree.sysfs.host_pf_pages("0000:03:00.0") == pages
+
+
+def test_own_virtual_functions_are_found_by_their_link(tree):
+    function = tree.function("0000:03:00.0", "a2d6")
+    assert not tree.sysfs.has_own_vfs("0000:03:00.0")
+    (function / "virtfn0").symlink_to("../0000:03:00.2")
+    assert tree.sysfs.has_own_vfs("0000:03:00.0")
+
+
 def test_netdev_renamed_while_it_is_read_is_not_down(tree, monkeypatch):
     tree.netdev("eth0", 3, tree.function("0000:03:00.0", "a2d6"))
     link, read = tree.paths.sys / "class/net/eth0", sysfs._text

@@ -137,6 +137,14 @@ class MachineSysfs:
         ports = self._paths.sys.glob(f"bus/pci/devices/{function}/infiniband/*/ports/*/link_layer")
         return [_text(each) for each in ports] == ["InfiniBand"]
 
+    def has_own_vfs(self, function: str) -> bool:
+        # Reading sriov_numvfs would wait for the device's lock, which a probing driver holds (drivers/pci/iov.c).
+        return (self._paths.sys / "bus/pci/devices" / function / "virtfn0").is_symlink()
+
+    def host_pf_pages(self, function: str) -> int:
+        pages = _text(self._paths.sys / "kernel/debug/mlx5" / function / "pages/fw_pages_host_pf")
+        return int(pages) if pages.isdecimal() else 0
+
     def lag(self, function: str) -> str:
         return self._calls.run(f"The LAG state of {function}", lambda: self._lag(function), seconds=SECONDS)
 

@@ -66,6 +66,8 @@ class DpuPlan:
     uplink_port: int | None = None
     """The number of the card's port whose host PF belongs in the bridge, or None if unknown."""
     underlay: UnderlayReport | None = None
+    host_offline: bool = False
+    """Whether the host is known to have no traffic through the card. Always false in the early stage."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -95,6 +95,11 @@ class PciFunction:
     lag: str = _added("")
     """The card's link aggregation state if the port is in a bond: `switchdev` is offloaded, `disabled` is not. Empty if
     the port is not in a bond, or the driver does not report it."""
+    has_own_vfs: bool = _added(default=False, rare=True)
+    """Whether the DPU has virtual functions of its own on it. Not read in switchdev mode."""
+    host_pf_pages: int = _added(0, rare=True)
+    """The memory pages that the DPU supplies to the firmware for the host's PF, or 0 if the driver does not report
+    them. Not read in switchdev mode."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ from dpu_agent.plan.bridge_steps import bridge_steps
 from dpu_agent.plan.dependencies import with_dependencies
 from dpu_agent.plan.host_network import is_host_connected
 from dpu_agent.plan.known_uplink import known_host_pf_macs
+from dpu_agent.plan.offline_host import describe_host_port, is_host_offline
 from dpu_agent.plan.ports import (
     are_netdevs_unread,
     describe_user,
@@ -73,7 +74,7 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
         if Blocks.BRIDGE not in blocked:
             needed += bridge_steps(observation, config)
     once = with_dependencies(_deduplicate(needed), observation, config.bridge)
-    steps, held = _split_held(once, config, drained=observation.host_drained)
+    steps, held = _split_held(once, config, observation)
     if stage is Stage.EARLY:
         return DpuPlan(config, found, steps, held, macs)
     steps, pending = _defer_disruptive(steps, observation)
@@ -89,6 +90,7 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
         is_host_connected(observation, config.bridge, found),
         _uplink_port(observation, config.bridge),
         underlay=underlay_report(observation, config.bridge),
+        host_offline=is_host_offline(observation),
     )
 
 
@@ -117,10 +119,13 @@ def _mtus(observation: Observation, bridge: str) -> tuple[int | None, int | None
     return uplink.netdev.mtu if uplink and uplink.netdev else None, itself.mtu if itself else None
 
 
-def waits(step: Step, config: HostConfig, *, drained: bool = False) -> bool:
-    """Return whether the configuration holds the step back. A drained host allows any disruption."""
-    limit = Disruption.REBOOT if drained else config.max_disruption
-    return config.mode is Mode.REPORT_ONLY or step.disruption.exceeds(limit)
+def _waits(step: Step, config: HostConfig, observation: Observation) -> bool:
+    """Return whether the configuration holds the step back. `maxDisruption` protects only a host that is in use."""
+    if config.mode is Mode.REPORT_ONLY:
+        return True
+    if not step.disruption.exceeds(config.max_disruption):
+        return False
+    return not (observation.host_drained or is_host_offline(observation))
 
 
 def _deduplicate(needed: Iterable[Step]) -> tuple[Step, ...]:
@@ -132,14 +137,14 @@ def _deduplicate(needed: Iterable[Step]) -> tuple[Step, ...]:
 
 
 def _split_held(
-    steps: tuple[Step, ...], config: HostConfig, *, drained: bool
+    steps: tuple[Step, ...], config: HostConfig, observation: Observation
 ) -> tuple[tuple[Step, ...], tuple[Step, ...]]:
     """Split the steps into those to run and those to hold back.
 
     If one eswitch is held, all are: with only one PF in switchdev mode, the other's driver times out (Go operator,
     217331f).
     """
-    waiting = {step.action for step in steps if waits(step, config, drained=drained)}
+    waiting = {step.action for step in steps if _waits(step, config, observation)}
     eswitches_wait = any(isinstance(action, SetSwitchdev) for action in waiting)
     held = tuple(
         step for step in steps if step.action in waiting or (eswitches_wait and isinstance(step.action, SetSwitchdev))
@@ -152,7 +157,7 @@ def _if_drained(needed: tuple[Step, ...], observation: Observation, config: Host
 
     The result must not depend on whether the host is already drained, or it would be uncordoned between steps.
     """
-    if config.mode is Mode.REPORT_ONLY or observation.network_setup:
+    if config.mode is Mode.REPORT_ONLY or observation.network_setup or is_host_offline(observation):
         return ()
     early = observation.early or EarlyStage()
     eswitches = {step.action.function for step in needed if isinstance(step.action, SetSwitchdev)}
@@ -236,17 +241,21 @@ def _eswitches(observation: Observation, config: HostConfig, stage: Stage) -> It
     """Plan the mode changes. A function that cannot be read stops the others only if its own change might be held."""
     found = functions(observation)
     unknown = [one for one in found if one.mode is EswitchMode.UNKNOWN and not host_pfs(observation, one)]
-    if any(waits(_switchdev(observation, one, stage), config, drained=observation.host_drained) for one in unknown):
+    if any(_waits(_switchdev(observation, one, stage), config, observation) for one in unknown):
         return  # see `_split_held`
     yield from (_switchdev(observation, function, stage) for function in found if function.mode in _SETTABLE)
 
 
 def _switchdev(observation: Observation, function: PciFunction, stage: Stage) -> Step:
     now = "It has no mode yet" if function.mode is EswitchMode.NONE else "It is in legacy mode"
+    host_port = describe_host_port(function)
+    effect = "in which the card's flows can't be offloaded" if host_port else "so the host has no port on it"
     used = _describe_traffic(observation, function, stage)
+    if host_port and stage is Stage.LATE:  # in the early stage, the DPU's boot has just interrupted the host anyway
+        used = host_port
     return Step(
         SetSwitchdev(function.address, uplink=_bridged_port(observation, function)),
-        f"{now}, in which the card's flows can't be offloaded{f'; {used}' if used else ''}.",
+        f"{now}, {effect}{f'; {used}' if used else ''}.",
         Disruption.LINK_FLAP if used else Disruption.NONE,
         at_boot=_next_boot_helps(observation, stage, function.address) or not used,
     )

@@ -97,11 +97,12 @@ def _failure(failure: Failure) -> str:
 def _held(plan: DpuPlan) -> tuple[State, Reason, str]:
     named = _list_steps(plan.held)
     if plan.config is not None and plan.config.mode is Mode.REPORT_ONLY:
+        offline = "The host is offline: it has no working port on this card. " if plan.host_offline else ""
         return (
             State.BLOCKED,
             Reason.REPORT_ONLY,
             (
-                f"Changes are needed, but the mode is ReportOnly: {named}. "
+                f"{offline}Changes are needed, but the mode is ReportOnly: {named}. "
                 "Set spec.hostConfig.mode to Enforce to apply them."
             ),
         )

@@ -30,7 +30,7 @@ from tests.unit.agent import worlds as w
 
 # Drifted machines: consistent states from which the plan must converge back to a healthy one.
 
-CARDS = (w.healthy(), w.first_boot(), w.one_port())
+CARDS = (w.healthy(), w.first_boot(), w.legacy_in_use(), w.one_port())
 
 
 @st.composite
@@ -230,6 +230,7 @@ _functions = st.builds(
     driver=st.sampled_from(["mlx5_core", "mlx5_core", "mlx5_core", "", "vfio-pci"]),
     mode=st.sampled_from(EswitchMode),
     ports=st.lists(_ports, max_size=4).map(tuple),
+    host_pf_pages=st.sampled_from([0, 4096]),
 )
 _netdevs = st.builds(
     Netdev,

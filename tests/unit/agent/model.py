@@ -167,8 +167,9 @@ def _switchdev(world, address):
     name = f"c1pf{number}hpf" if ruled else kernel_name
     highest = max((one.ifindex for one in world.netdevs), default=1)
     new = worlds.netdev(name, highest + 1, address, f"c1pf{number}", up=False, unmanaged=ruled)
+    ports = (*function.ports, replace(port, netdev=name))
     world = worlds.with_function(
-        world, address, mode=EswitchMode.SWITCHDEV, ports=(*function.ports, replace(port, netdev=name))
+        world, address, mode=EswitchMode.SWITCHDEV, ports=ports, host_pf_pages=0, has_own_vfs=False
     )
     return replace(world, netdevs=(*world.netdevs, new))
 

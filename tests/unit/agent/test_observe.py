@@ -125,6 +125,12 @@ class Sysfs(Part):
         self.record(f"infiniband {function}")
         return function == PF1
 
+    def has_own_vfs(self, function):
+        return False
+
+    def host_pf_pages(self, function):
+        return 0
+
     def lag(self, function):
         self.record(f"lag {function}")
         return "switchdev"

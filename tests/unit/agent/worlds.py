@@ -138,6 +138,19 @@ def first_boot():
     )
 
 
+def with_running_host(world):
+    """The same card if the host's driver runs on the functions that are not in switchdev mode."""
+    functions = tuple(
+        one if one.mode is EswitchMode.SWITCHDEV else replace(one, host_pf_pages=4096) for one in world.functions
+    )
+    return replace(world, functions=functions)
+
+
+def legacy_in_use():
+    """Like `first_boot`, but the host has traffic through the first function."""
+    return with_function(first_boot(), F0, host_pf_pages=4096)
+
+
 def on_bond(world, *, offloaded="switchdev", mode="802.3ad"):
     """The same DPU with a bond of both ports on br-ex, instead of its first port."""
     first, second = (ports[0].netdev for ports in (function.ports for function in world.functions))

@@ -14,7 +14,17 @@ from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.unit.agent.model import after
-from tests.unit.agent.worlds import F0, F1, configured, early_boot, first_boot, unseen, with_function, with_netdev
+from tests.unit.agent.worlds import (
+    F0,
+    F1,
+    configured,
+    early_boot,
+    legacy_in_use,
+    unseen,
+    with_function,
+    with_netdev,
+    with_running_host,
+)
 
 TEXT = "The kernel refused: Can't change eswitch mode when IPsec SA and/or policies are configured (EOPNOTSUPP)."
 NOTHING = DpuPlan(HostConfig())
@@ -42,7 +52,7 @@ def test_unwritable_result_file_is_ignored(tmp_path):
 
 
 def booted(stage):
-    return replace(first_boot(), early=stage)
+    return replace(legacy_in_use(), early=stage)
 
 
 def test_failed_mode_change_at_boot_requests_no_reboot():
@@ -90,7 +100,7 @@ def recorded_stage(run, world):
 
 
 def test_initramfs_network_is_reported_without_reboot_request(tmp_path):
-    used = with_netdev(early_boot(), "enp3s0f0np0", up=True, carries_host=True)
+    used = with_netdev(with_running_host(early_boot()), "enp3s0f0np0", up=True, carries_host=True)
     found = verdict(plan(booted(recorded_stage(tmp_path, used))))
     assert (found.state, found.reason) == (State.DEGRADED, "EarlyStageFailed")
     assert "the machine's own traffic needs its enp3s0f0np0" in found.message

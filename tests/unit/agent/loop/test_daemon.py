@@ -146,7 +146,7 @@ async def test_hung_telemetry_delays_no_repair_and_is_reported_when_it_returns(t
     assert service.operator.reports[-1].state is State.READY
 
 
-@pytest.mark.parametrize(("world", "state"), [(w.healthy(), State.READY), (w.first_boot(), State.REBOOT_REQUIRED)])
+@pytest.mark.parametrize(("world", "state"), [(w.healthy(), State.READY), (w.legacy_in_use(), State.REBOOT_REQUIRED)])
 async def test_slow_or_wrong_settings_do_not_affect_the_state(tmp_path, world, state):
     release = threading.Event()
     service = Service(tmp_path, world, HostConfig(), lambda _: release.wait(TIMEOUT) and settings(now={"SRIOV_EN": 0}))
@@ -188,7 +188,7 @@ async def test_each_event_source_restores_a_lost_port(tmp_path, source):
 
 
 async def test_drained_host_triggers_held_steps(tmp_path):
-    service = Service(tmp_path, w.first_boot(), HostConfig())
+    service = Service(tmp_path, w.legacy_in_use(), HostConfig())
     async with service.running():
         await service.first_turn()
         await until(lambda: service.operator.reports)

@@ -134,14 +134,14 @@ def test_port_is_repaired_while_the_second_function_has_no_driver():
 
 
 def test_unreadable_function_stops_the_other_only_if_it_might_be_held():
-    world = w.with_function(w.first_boot(), w.F0, mode=EswitchMode.UNKNOWN)
+    world = w.with_function(w.legacy_in_use(), w.F0, mode=EswitchMode.UNKNOWN)
     assert SetSwitchdev(w.F1) not in [*w.actions(plan(world)), *w.held(plan(world))]
     assert SetSwitchdev(w.F1) in w.actions(plan(unlimited(world)))
-    assert SetSwitchdev(w.F1) in w.actions(plan(replace(world, ovs=replace(world.ovs, bridges=()))))
+    assert SetSwitchdev(w.F1) in w.actions(plan(w.with_function(world, w.F0, host_pf_pages=0)))
 
 
 def test_apply_does_not_wait_for_a_held_mode_change(tmp_path):
-    bench = machine(tmp_path, w.first_boot(), set())
+    bench = machine(tmp_path, w.legacy_in_use(), set())
     started = bench.clock.now
     assert "HostPfPending" in w.reasons(apply(bench, retry_for=60).plan)
     assert bench.clock.now == started

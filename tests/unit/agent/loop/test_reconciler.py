@@ -283,7 +283,7 @@ def test_each_step_updates_the_heartbeat(tmp_path):
 
 def waiting(tmp_path):
     """Return a fresh DPU whose host is in use, and whose configuration allows no disruption."""
-    machine = Bench(tmp_path, w.first_boot())
+    machine = Bench(tmp_path, w.with_running_host(w.first_boot()))
     snapshot = machine.turn()
     assert snapshot.verdict.state is State.REBOOT_REQUIRED
     assert node_report(snapshot, snapshot.verdict, NOW).waits_for is Disruption.LINK_FLAP

@@ -50,6 +50,7 @@ from tests.unit.agent.worlds import (
     in_datapath,
     internal,
     legacy,
+    legacy_in_use,
     netdev,
     ofed_names,
     one_port,
@@ -66,6 +67,7 @@ from tests.unit.agent.worlds import (
     with_netdev,
     with_ovs,
     with_port,
+    with_running_host,
     without_port,
 )
 
@@ -134,10 +136,10 @@ def claimed_twice():
 # fmt: off
 STEPS = {
     "a fresh DPU in service: its eswitches wait": (
-        first_boot(), [InstallRules(), SetOffload(enabled=True)],
+        legacy_in_use(), [InstallRules(), SetOffload(enabled=True)],
         [SetSwitchdev(F0), SetSwitchdev(F1), RestartVswitchd()]),
     "two eswitches, one of them in use: both wait": (
-        legacy(legacy(healthy(), F0), F1), [], [SetSwitchdev(F0), SetSwitchdev(F1)]),
+        with_function(legacy(legacy(healthy(), F0), F1), F0, host_pf_pages=1), [], [SetSwitchdev(F0), SetSwitchdev(F1)]),
     "an eswitch does not wait for a step of another kind": (
         with_ovs(legacy(healthy(), F1), offload_set_under=VSWITCHD), [SetSwitchdev(F1)], [RestartVswitchd()]),
     "rules that are not there": (replace(healthy(), rules=Rules.ABSENT), [InstallRules()], []),
@@ -220,7 +222,7 @@ def test_mode_change_is_disruptive_for_uplink_with_host_traffic():
 
 
 def test_early_stage_does_not_recommend_a_reboot():
-    world = with_netdev(early_boot(), "enp3s0f0np0", carries_host=True, up=True)
+    world = with_netdev(with_running_host(early_boot()), "enp3s0f0np0", carries_host=True, up=True)
     found = plan(world, Stage.EARLY)
     assert held(found) == [SetSwitchdev(F0), SetSwitchdev(F1)]
     assert [(step.disruption, step.at_boot) for step in found.held] == [
@@ -255,14 +257,14 @@ def test_a_netdev_that_only_sysfs_ties_to_the_function_counts():
 
 
 def test_eswitches_are_held_together():
-    world = legacy(legacy(healthy(), F0), F1)
+    world = with_function(legacy(legacy(healthy(), F0), F1), F0, host_pf_pages=1)
     assert held(plan(world)) == [SetSwitchdev(F0), SetSwitchdev(F1)]
     allowed = configured(world, max_disruption=Disruption.LINK_FLAP)
     assert actions(plan(allowed))[:2] == [SetSwitchdev(F0), SetSwitchdev(F1)]
 
 
 def test_idle_function_step_mentions_no_traffic():
-    idle = "It is in legacy mode, in which the card's flows can't be offloaded."
+    idle = "It is in legacy mode, so the host has no port on it."
     assert step_of(plan(legacy(healthy(), F1)), SetSwitchdev).why == idle
     assert step_of(plan(legacy(healthy(), F0)), SetSwitchdev).why == idle[:-1] + "; its p0 is on the bridge br-ex."
 
@@ -532,7 +534,7 @@ def test_in_report_only_mode_a_drained_host_changes_nothing():
 
 @pytest.mark.parametrize("drained", [False, True])
 def test_drain_is_needed_until_disruptive_steps_are_done(drained):
-    world = replace(first_boot(), host_drained=drained)
+    world = replace(legacy_in_use(), host_drained=drained)
     assert plan(world).if_drained == plan(configured(world, max_disruption=Disruption.REBOOT)).steps
     assert plan(configured(world, max_disruption=Disruption.LINK_FLAP)).if_drained == ()
     assert plan(replace(healthy(), host_drained=drained)).if_drained == ()
@@ -561,7 +563,10 @@ def test_no_host_is_drained_for_an_eswitch_that_this_boot_could_not_change(
     early,
     worth_it,
 ):
-    world = with_ovs(replace(legacy(legacy(healthy(), F0), F1), early=early), offload_set_under=VSWITCHD)
+    world = with_ovs(
+        replace(with_function(legacy(legacy(healthy(), F0), F1), F0, host_pf_pages=1), early=early),
+        offload_set_under=VSWITCHD,
+    )
     wanted = [step.action for step in plan(world).if_drained]
     assert wanted == ([SetSwitchdev(F0), SetSwitchdev(F1), RestartVswitchd()] if worth_it else [])
 

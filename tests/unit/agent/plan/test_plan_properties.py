@@ -15,7 +15,8 @@ from dpu_agent.model.observation import EswitchMode, Observation, Rules
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import InstallRules, SetSwitchdev, TriggerUdev
 from dpu_agent.output.replay import from_json, to_json
-from dpu_agent.plan.compose import plan, waits
+from dpu_agent.plan.compose import plan
+from dpu_agent.plan.offline_host import is_host_offline
 from dpu_agent.plan.verdict import LIMIT, verdict
 from dpu_shared.host_config import Mode
 from dpu_shared.node_report import State
@@ -30,21 +31,21 @@ def holds(world):
     for stage in Stage:
         found = plan(world, stage)
         assert found == plan(world, stage)
-        _obeys_the_configuration(found, drained=world.host_drained)
+        _obeys_the_configuration(found, world)
         _drains_for_a_reason(found)
         _obeys_the_problems(found)
         _fits_the_world(world, found, stage)
         _has_valid_verdict(found)
 
 
-def _obeys_the_configuration(found, *, drained):
+def _obeys_the_configuration(found, world):
     needed = (*found.steps, *found.held)
     assert len({step.action for step in needed}) == len(needed), "one thing twice"
     if found.config is None:
         assert needed == ()
         return
-    assert drained or not [step for step in found.steps if step.disruption.exceeds(found.config.max_disruption)]
-    assert not [step for step in found.steps if waits(step, found.config, drained=drained)]
+    if not (world.host_drained or is_host_offline(world)):
+        assert not [step for step in found.steps if step.disruption.exceeds(found.config.max_disruption)]
     if found.config.mode is Mode.REPORT_ONLY:
         assert found.steps == ()
     eswitches = {isinstance(step.action, SetSwitchdev) for step in found.steps}
@@ -121,7 +122,7 @@ def test_mixed_machines_never_exceed_max_disruption(heap, seed):
     for _ in range(100):
         mixed = Observation(**{each.name: getattr(chosen.choice(heap), each.name) for each in fields(Observation)})
         found = plan(mixed)
-        _obeys_the_configuration(found, drained=mixed.host_drained)
+        _obeys_the_configuration(found, mixed)
         _has_valid_verdict(found)
 
 

@@ -45,7 +45,7 @@ Change = Callable[[Observation], Observation]
 @pytest.mark.parametrize("uplink", [on_bond, on_vlan], ids=["a bond", "a VLAN"])
 def test_mode_change_is_held_under_a_bond_or_vlan(uplink):
     """The node's address is on br-ex, and no attribute of a link leads from there to the card."""
-    found = plan(uplink(first_boot()))
+    found = plan(uplink(with_function(first_boot(), F1, host_pf_pages=1)))
     assert not [step for step in found.steps if isinstance(step.action, SetSwitchdev)]
     assert held(found)[:2] == SWITCHDEVS
     assert found.held[0].disruption is Disruption.LINK_FLAP

@@ -15,9 +15,9 @@ from tests.unit.agent.worlds import (
     F0,
     configured,
     early_boot,
-    first_boot,
     foreign_port,
     healthy,
+    legacy_in_use,
     our_port,
     portless,
     renamed,
@@ -152,9 +152,9 @@ def test_a_problem_that_calls_the_dpu_ready_comes_last():
 
 
 def test_fresh_dpu_in_service_requests_a_reboot():
-    found = verdict(plan(first_boot()))
+    found = verdict(plan(legacy_in_use()))
     assert (found.state, found.reason) == (State.REBOOT_REQUIRED, "RebootRequired")
-    assert "enp3s0f0np0 is on the bridge br-ex" in found.message
+    assert "the host's driver is running on it" in found.message
 
 
 def test_at_boot_the_same_dpu_progresses():
