@@ -68,7 +68,7 @@ def _agent_state(dpu: ServingDpu) -> tuple[Reason, str]:
 
 
 def pending_change(dpu: ServingDpu) -> str:
-    """Return the agent's message if it only waits for a drained host, as it does after its first installation."""
+    """Return the agent's message if it only waits for a drained host, as before a restart of Open vSwitch."""
     state, message = _agent_state(dpu)
     return message if state in (Reason.REBOOT_REQUIRED, Reason.BLOCKED) and waits_for_empty_host(dpu.node) else ""
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from dpu_operator.model.clusters import Evaluated, InfraCluster, LinkState, TenantCluster, Visibility
-from dpu_operator.model.fields import condition, dig, labels_of, name_of, parse_time, text_at
+from dpu_operator.model.fields import condition, dig, is_ready, labels_of, name_of, parse_time, text_at
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
@@ -26,7 +26,7 @@ from dpu_operator.plan.nodes.host_label import (
     supports_hosts_command,
 )
 from dpu_operator.plan.nodes.mapping import NodeMapping
-from dpu_operator.plan.pods import serving
+from dpu_operator.plan.pods import serving, underlay
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, UnreadyDpu
 
 HAND_OVER_TIMEOUT = dt.timedelta(minutes=30)
@@ -68,7 +68,9 @@ class Hosts:
 
     def will_be_emptied(self, dpu: str) -> bool:
         """Return whether the DPU's host awaits or undergoes a hand-over by `dpu-operator hosts`, which empties it."""
-        pending = self.awaits_hand_over(dpu) or self.transition(self.name(dpu)) == "hand-over"
+        host = self.name(dpu)
+        can_start = self.awaits_hand_over(dpu) and not _is_silent(self.node(host))
+        pending = can_start or self.transition(host) == "hand-over"
         return pending and self._supports_hosts_command
 
     def excuse(self, waits: Iterable[UnreadyDpu]) -> tuple[UnreadyDpu, ...]:
@@ -84,8 +86,8 @@ class Hosts:
             excused.append(dataclasses.replace(wait, reason=reason, what=what, remedy=remedy, late=False))
         return (*own, *sorted(excused, key=lambda wait: wait.dpu))
 
-    def fact(self, host: str) -> Fact:
-        """Return the state of a host in the tenant."""
+    def fact(self, host: str, dpu: Obj) -> Fact:
+        """Return the state of a host in the tenant. `dpu` is its DPU's Node, or empty if it has none."""
         node, link = self._nodes.get(host), self._tenant.link
         if link.state is not LinkState.UP or node is None:
             why = link.message or (f"node {host} was not found in the tenant." if host else "no host is known.")
@@ -95,10 +97,10 @@ class Hosts:
         if direction := self.transition(host):
             return self._in_transition(node, direction)
         if self._label not in labels_of(node):
-            return _not_handed_over(node)
+            return _not_handed_over(node, dpu)
         if serving.is_not_ready(node):
             message = f"Node {host} is not Ready in the tenant."
-            fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HOST_NOT_READY, _see_node(host))
+            fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HOST_NOT_READY, _not_ready_remedy(node, dpu))
             return transient(fact, ready_deadline(node, GRACE_PERIOD), self._now)
         if dig(node, "spec", "unschedulable"):
             return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant, and cordoned.", "Cordoned")
@@ -130,7 +132,7 @@ _RIGHT_HOST = (Reason.TENANT_NODE_NOT_LABELLED, Reason.TENANT_NODE_NEEDED, Reaso
 """Mapping problems that concern the host's label, and leave no doubt about which host it is."""
 
 
-def _not_handed_over(node: Obj) -> Fact:
+def _not_handed_over(node: Obj, dpu: Obj) -> Fact:
     """Return the fact for a host without the label. A Node that was deleted and registered again has lost it."""
     host = name_of(node)
     if is_for_hosts(machine_state(node)[0]):
@@ -142,14 +144,28 @@ def _not_handed_over(node: Obj) -> Fact:
         text_at(node, "metadata", "annotations", PROGRESS) == HostProgress.TAKEN_BACK
     )
     if serving.is_not_ready(node):
-        message = f"Node {host} {taken_back}does not use its DPU, but is not Ready."
-        return Fact(Subject.HOST, State.UNKNOWN, message, Reason.HOST_NOT_READY, _see_node(host))
+        message = f"Node {host} {taken_back}runs its own ovnkube, but is not Ready."
+        return Fact(Subject.HOST, State.UNKNOWN, message, Reason.HOST_NOT_READY, _not_ready_remedy(node, dpu))
     message = f"Node {host} {taken_back}has its own network."
     return Fact(Subject.HOST, State.WAITING, message, Reason.WAITING_FOR_HAND_OVER)
 
 
-def _see_node(host: str) -> str:
-    return f"Run `kubectl describe node {quoted(host)}` in the tenant, and check the host's kubelet."
+def _is_silent(node: Obj) -> bool:
+    return text_at(condition(node, "Ready"), "status") == "Unknown"
+
+
+def _not_ready_remedy(node: Obj, dpu: Obj) -> str:
+    """Return what to do about a host that is not Ready. One that does not report at all may have lost its port."""
+    if not _is_silent(node):
+        return f"Run `kubectl describe node {quoted(name_of(node))}` in the tenant, and check the host's kubelet."
+    report = underlay.report_of(dpu) if is_ready(dpu) else None
+    if report and report.can_serve:
+        # The timeout is FW_PRE_INIT_TIMEOUT in Linux's mlx5/core/lib/tout.c.
+        return (
+            "Its DPU connects it, so check its console. If it has no port on the card, reboot the host: "
+            "at boot, its driver waits only two minutes for the DPU."
+        )
+    return "It has no port on the card until the agent on its DPU has connected it, so check the DPU first."
 
 
 def failed_verification(node: Obj) -> Fact | None:

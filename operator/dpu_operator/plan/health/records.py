@@ -104,7 +104,9 @@ class _Evaluator:
         dpu = name_of(node)
         host = self._hosts.name(dpu)
         drain = self._findings.drains.get(dpu) or self._common.get(Subject.DRAIN)
-        host_node, host_fact, pod = self._hosts.node(host), self._hosts.fact(host), self._pods.get(dpu)
+        host_node = self._hosts.node(host)
+        host_fact = self._hosts.fact(host, node)
+        pod = self._pods.get(dpu)
         facts = (
             self._node(node),
             mapping_facts.evaluate(node, self._mapping, self._findings.mapping.get(dpu)),
@@ -134,7 +136,7 @@ class _Evaluator:
         return Health(dpu, host, tuple(_with_consequences(proven)), self._service(host, node))
 
     def without_dpu(self, host: str) -> Health:
-        return Health("", host, (without_dpu_fact(host), self._hosts.fact(host)), self._service(host, {}))
+        return Health("", host, (without_dpu_fact(host), self._hosts.fact(host, {})), self._service(host, {}))
 
     def _service(self, host: str, dpu: Obj) -> Service:
         if self._tenant.link.state is not LinkState.UP:

@@ -218,7 +218,7 @@ async def test_host_whose_node_was_registered_again_is_unhealthy(clusters, capsy
     register("worker")
     _, record = explain.find(await status.read_tenants(clusters.infra), "tenant-2-dpu-1")
     assert (record.state, record.fact(Subject.HOST).message) == (
-        "Unknown", "Node dpu-host-1 does not use its DPU, but is not Ready."
+        "Unknown", "Node dpu-host-1 runs its own ovnkube, but is not Ready."
     )  # fmt: skip
 
 

@@ -417,3 +417,30 @@ def test_failed_verification_degrades_at_once(progress, reason):
     lines = "\n".join(text(tenant, tenant.records[0]))
     assert (f"First cause: Node {HOST} failed its verification (NodePort)." in lines) == bool(reason)
     assert degraded(seen) == reason
+
+
+def silence_host(seen):
+    ready = {"type": "Ready", "status": "Unknown", "lastTransitionTime": "2020-01-01T00:00:00Z"}
+    patch_host(seen, at("status", {"conditions": [ready]}))
+
+
+@pytest.mark.parametrize("handed_over", [True, False])
+def test_silent_host_is_rebooted_only_if_its_dpu_connects_it(handed_over):
+    seen = world()
+    if not handed_over:
+        own_network(seen)
+    silence_host(seen)
+    assert "reboot the host" in record(seen).cause.remedy
+    faults.agent_blocked(seen)
+    assert "check the DPU first" in record(seen).fact(Subject.HOST).remedy
+
+
+def test_change_does_not_wait_for_the_hand_over_of_a_silent_host():
+    seen = world()
+    own_network(seen)
+    patch_dpu(
+        seen, at("metadata annotations", {node_report.STATE: "RebootRequired", node_report.WAITS_FOR: "LinkFlap"})
+    )
+    assert record(seen).awaits_hand_over
+    silence_host(seen)
+    assert (record(seen).cause.reason, record(seen).needs_administrator) == ("RebootRequired", True)
