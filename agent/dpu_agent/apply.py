@@ -12,6 +12,7 @@ from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import (
     Action,
     AddPort,
+    InstallHostPortService,
     InstallRules,
     KeepPortNumber,
     MovePort,
@@ -40,7 +41,7 @@ _RENAME_SECONDS = 0.5
 """How long udev gets for new representors before the first attempt to verify a mode change."""
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 0.5
 _PORT_STEPS = (AddPort, MovePort, RecreatePort, RemovePort, NameUplink, ReleaseNetdev, KeepPortNumber, RecordHostMac)
-_BRIDGE_STEPS = (SetLink, PurgeFlows, ReattachBond, *_PORT_STEPS)
+_BRIDGE_STEPS = (SetLink, InstallHostPortService, PurgeFlows, ReattachBond, *_PORT_STEPS)
 _OVS_STEPS = (SetOffload, RestartVswitchd, PurgeFlows, *_PORT_STEPS)
 
 
@@ -189,6 +190,8 @@ def perform(action: Action, machine: Machine) -> None:
             machine.ovsdb.keep_port_number(action.bridge, action.netdev, action.ofport)
         case RecordHostMac():
             machine.ovsdb.record_host_mac(action.bridge, action.mac)
+        case InstallHostPortService():
+            machine.services.install_host_port_service(action.settings)
         case _:
             assert_never(action)
 

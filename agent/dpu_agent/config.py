@@ -5,13 +5,12 @@ Reading never changes the machine.
 
 import json
 import os
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Configuration, KnownUplink
-from dpu_agent.paths import regular_file
+from dpu_agent.paths import regular_file, write_atomically
 from dpu_shared.errors import UserError
 from dpu_shared.host_config import PATH, VARIABLE, HostConfig
 
@@ -95,20 +94,9 @@ def keep_uplink(root: Path, uplink: KnownUplink) -> None:
 
 
 def _store(root: Path, name: str, text: str, *, what: str) -> None:
-    path = _below(root, name)
-    fresh = path.with_name(f".{path.name}.new")
     try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        # A fixed name means that a file left by a crash is overwritten.
-        with fresh.open("w", encoding="utf-8") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        fresh.replace(path)
-        _sync_directory(path.parent)
+        write_atomically(_below(root, name), text.encode())
     except OSError as error:
-        with suppress(OSError):
-            fresh.unlink()
         raise MachineError(
             f"The {what} could not be saved to {name}: {error.strerror or error}.",
             "Check that the file system is writable and has free space.",
@@ -154,14 +142,6 @@ def _read_file(path: Path, shown: str) -> bytes:
     if len(data) > LIMIT:
         raise UserError(f"{shown} is larger than {LIMIT // 1024} KiB.", _RESTORE)
     return data
-
-
-def _sync_directory(folder: Path) -> None:
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def _lower(message: str) -> str:

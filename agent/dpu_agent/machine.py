@@ -246,6 +246,10 @@ class Services(Protocol):
     """systemd."""
 
     def restart_vswitchd(self) -> None: ...
+    def install_host_port_service(self, settings: str) -> None: ...
+    def host_port_settings(self) -> str:
+        """See `Observation.host_port_settings`."""
+        ...
 
     def early_stage_pending(self) -> bool:
         """Return whether this boot's early stage is still queued or running."""

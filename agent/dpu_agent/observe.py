@@ -76,6 +76,7 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
         seen = replace(seen, netdevs=netdevs, unseen=tuple(collector.unseen))
     if at_boot:
         return seen
+    seen = replace(seen, host_port_settings=machine.services.host_port_settings())
     if ports := _offloading_ports(seen):
         responds = collector.is_available("vswitchd")
         seen = replace(seen, dead_flows=machine.datapath.dead_flows(ports) if responds else None)

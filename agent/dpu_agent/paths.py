@@ -9,6 +9,7 @@ import errno
 import os
 import stat
 import sys
+from contextlib import suppress
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
@@ -96,6 +97,39 @@ def regular_file(path: Path, limit: int) -> bytes | None:
     try:
         with os.fdopen(descriptor, "rb", closefd=False) as file:
             return file.read(limit + 1) if stat.S_ISREG(os.fstat(descriptor).st_mode) else None
+    finally:
+        os.close(descriptor)
+
+
+def write_atomically(path: Path, content: bytes, *, mode: int = 0o644) -> None:
+    """Replace a file, so that even a power failure leaves either its old or its new content.
+
+    Raises:
+        OSError: the file cannot be written.
+
+    """
+    # A fixed name means that a file left by a crash is overwritten.
+    fresh = path.with_name(f".{path.name}.new")
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with fresh.open("wb") as file:
+            file.write(content)
+            file.flush()
+            os.fchmod(file.fileno(), mode)
+            os.fsync(file.fileno())
+        fresh.replace(path)
+        sync_directory(path.parent)
+    except OSError:
+        with suppress(OSError):
+            fresh.unlink()
+        raise
+
+
+def sync_directory(folder: Path) -> None:
+    """Write a directory's entries to the disk."""
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        os.fsync(descriptor)
     finally:
         os.close(descriptor)
 

@@ -207,18 +207,19 @@ def test_reverting_mode_is_reported_after_3_resets(vm):
 
 
 @pytest.mark.long
-def test_revert_under_live_bridge_requires_reboot(vm):
+def test_revert_is_held_only_while_the_host_may_have_traffic(vm):
     assert dpu.apply(vm, EARLY).rc == 0
     vm.bridge()
     dpu.quick_start(vm)
     dpu.ready(vm)
     before = dpu.sets(vm)
+    vm.sh("ip link set c1pf1hpf up")
     vm.knob(0, "revert_ms", 0)
     document = dpu.status(vm, lambda s: s["state"] == "RebootRequired", "the reverted mode to be reported")
     assert [dpu.short(step) for step in document["held"]] == SWITCHDEV[:1]
     assert f"put the eswitch of {FUNCTIONS[0]} into switchdev mode" in dpu.get(vm, "/readyz").body
     assert mode_changes(vm, before) == [0, 0]
-    vm.knob(0, "mode", "switchdev")
+    vm.sh("ip link set c1pf1hpf down")
     dpu.ready(vm)
     assert "c1pf0hpf" in dpu.ports(vm)
 
@@ -338,6 +339,7 @@ def test_renamed_representor_keeps_its_name(vm):
         "SetLink renamed True",
         "AddPort br-ex renamed",
         dpu.RECORD_MAC,
+        dpu.INSTALL_SERVICE,
     ]
     assert dpu.ports(vm) == ["p0", "renamed"]
 

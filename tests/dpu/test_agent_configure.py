@@ -12,7 +12,7 @@ from tools.virtual_dpu.qemu.vm import FUNCTIONS
 RULES = "InstallRules"
 SWITCHDEV = [f"SetSwitchdev {function}" for function in FUNCTIONS]
 OFFLOAD, RESTART = "SetOffload True", "RestartVswitchd"
-PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf", dpu.RECORD_MAC]
+PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf", dpu.RECORD_MAC, dpu.INSTALL_SERVICE]
 
 
 @pytest.fixture
@@ -103,6 +103,7 @@ def test_host_is_connected_with_either_devlink_layout(vm, bus, tmp_path):
 
 def sets_hw_offload_live_and_waits_for_a_restart(vm):
     first = vswitchd(vm)
+    vm.sh("ip link set c1pf1hpf up")  # the host may have traffic on its other port
     # Open vSwitch has just started, and on a busy machine the first attempt to reach its database may time out.
     late = dpu.apply(vm, "--retry-for 30")
     assert (late.rc, late.done, late.held) == (2, [OFFLOAD, *PORT], [RESTART])
@@ -188,22 +189,37 @@ def test_dry_run_lists_steps_and_changes_nothing(vm, tmp_path):
     assert dpu.elsewhere(vm.read("/run/dpu.json"), tmp_path) == dpu.CommandResult(2, result.document, "")
 
 
-def test_live_bridge_defers_both_mode_changes(vm):
+def test_cold_card_connects_its_host_with_default_settings(vm):
+    vm.wire_side()
+    vm.host_side()
     vm.bridge()
+    assert not dpu.host_reaches_wire(vm, seconds=1)
+    dpu.configure(vm)
+    assert dpu.configured(vm).done == [RULES, *SWITCHDEV, OFFLOAD, RESTART, *PORT]
+    dpu.pings(vm)
+
+
+def test_host_with_traffic_defers_both_mode_changes(vm):
+    vm.wire_side()
+    vm.host_side()
+    vm.bridge()
+    vm.knob(0, "legacy_eswitch", 1)
     dpu.configure(vm, offload=Offload.DISABLED, disruption=Disruption.OVS_RESTART)
     result = dpu.apply(vm)
     assert (result.rc, result.held) == (2, SWITCHDEV)
     assert result.document["state"] == "RebootRequired"
-    assert "its p0 is on the bridge br-ex" in result.document["message"]
+    assert "the host's driver is running on it" in result.document["message"]
     assert dpu.sets(vm) == [0, 0]
+    assert dpu.host_reaches_wire(vm)
     dpu.configure(vm, offload=Offload.DISABLED, disruption=Disruption.LINK_FLAP)
     assert dpu.configured(vm).done == [*SWITCHDEV, *PORT]
     assert dpu.sets(vm) == [1, 1]
 
 
 @pytest.mark.parametrize("uplink", ["p0", pytest.param("bond0", marks=pytest.mark.long)])
-def test_new_dpu_changes_mode_despite_offloaded_rules(vm, uplink):
-    """A new DPU gets hw-offload at once, and its mode change only when the host is drained."""
+def test_mode_is_changed_despite_offloaded_rules(vm, uplink):
+    """Under a host with traffic, hw-offload is set at once, and the mode is changed only later."""
+    vm.knob(0, "legacy_eswitch", 1)
     vm.knob(0, "busy_with_flows", 1)
     vm.wire_side()
     vm.host_side()
@@ -239,6 +255,7 @@ def test_report_only_reports_drift_without_changes(vm):
     result = dpu.get(vm, "/readyz")
     assert result.code == 503
     assert "Changes are needed, but the mode is ReportOnly: install the udev rules for representors;" in result.body
+    assert "The host is offline" in result.body
     dpu.stop(vm)
     once = dpu.apply(vm, "--retry-for 0")
     assert (once.rc, once.done) == (2, [])

@@ -43,7 +43,7 @@ def waiting_after(number):
 
 RULES, OFFLOAD, RESTART = "InstallRules", "SetOffload True", "RestartVswitchd"
 SWITCHDEV = [f"SetSwitchdev {function}" for function in FUNCTIONS]
-PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf", dpu.RECORD_MAC]
+PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf", dpu.RECORD_MAC, dpu.INSTALL_SERVICE]
 ALL = [RULES, *SWITCHDEV, OFFLOAD, RESTART, *PORT]
 DURABLE = [RULES, SWITCHDEV[1], OFFLOAD, PORT[0], *PORT[2:]]
 """The steps that change the disk.

@@ -108,6 +108,6 @@ def test_vendor_names_are_accepted(vm):
     late = dpu.apply(vm)
     assert (late.rc, late.done) == (
         0,
-        ["NameUplink br-ex p0", "SetLink pf0hpf True", "AddPort br-ex pf0hpf", dpu.RECORD_MAC],
+        ["NameUplink br-ex p0", "SetLink pf0hpf True", "AddPort br-ex pf0hpf", dpu.RECORD_MAC, dpu.INSTALL_SERVICE],
     )
     assert dpu.ports(vm) == ["p0", "pf0hpf"]

@@ -71,19 +71,15 @@ def test_machine_config_alone_installs_the_agent(member):
     assert shown(vm, "dpu-agent-boot", "ConditionResult") == "no"
     dpu.wait_for_log(vm, "dpu-agent-image", "can't be pulled")
     assert "The agent is not on this machine yet." in vm.run("/usr/local/bin/dpu-agent status").stderr
+    assert not dpu.host_reaches_wire(vm, seconds=2)
     member.registry.start()
     member.registry.archive("dpu-agent", agent_archive())
     name = member.image(digest_of(agent_archive()))
     vm.service("keep", f"until [ -e {TREES}/new ]; do sleep 0.1; done; podman tag {name} {KEPT}")
-    # The agent performs the non-disruptive steps and leaves the rest for the next boot.
-    wants = dpu.status(
-        vm,
-        lambda report: report["state"] == "RebootRequired" and not report["steps"],
-        "its request for a reboot",
-        timeout=LONG,
-    )
-    assert [step["name"] for step in wants["held"]] == ["SetSwitchdev", "SetSwitchdev", "RestartVswitchd"]
-    assert dpu.modes(vm) == ["legacy", "legacy"]
+    # The host has had no port in this boot, so nothing waits for the next one.
+    dpu.ready(vm, timeout=LONG)
+    assert dpu.sets(vm) == [1, 1]
+    dpu.pings(vm)
 
 
 @pytest.mark.parametrize("bus", ["pci", "auxiliary"])
@@ -300,11 +296,21 @@ def test_hung_eswitch_delays_boot_only_to_timeout(member, request):
     assert dpu.sets(vm) == [1, 1]
 
 
-def test_removing_machine_config_leaves_nothing(member):
+def test_dpu_that_leaves_its_pool_keeps_the_host_connected(member):
     vm = member.vm
     member.daemon.write(None)
     member.boot()
-    assert vm.sh("find /etc /usr/local /var -name '*dpu-agent*' -o -name '*dpu-network-operator*'") == ""
+    assert vm.sh("find /etc /usr/local /var -name '*dpu-agent*' -o -name dpu-network-operator") == ""
+    assert dpu.host_reaches_wire(vm)
+    assert vm.sh("ovs-vsctl get open_vswitch . other_config:hw-offload") == '"true"\n'
+
+
+def test_removing_the_host_port_service_leaves_nothing(member):
+    vm = member.vm
+    vm.sh("/usr/local/bin/dpu-host-port remove")
+    member.boot()
+    assert vm.sh("find /etc /usr/local /var -name '*dpu-host-port*' -o -name '*dpu-network-operator*'") == ""
+    assert not dpu.host_reaches_wire(vm, seconds=2)
     assert "hw-offload" not in vm.sh("ovs-vsctl get open_vswitch . other_config")
     assert dpu.ports(vm) == ["p0"]
     # Open vSwitch has just started, and may have missed the first frames.

@@ -41,28 +41,34 @@ def switch(vm):
 
 
 @pytest.mark.parametrize("uplink", ["bond0", "p0.100"])
-def test_defaults_never_interrupt_the_uplink(vm, uplink):
+def test_uplink_is_interrupted_only_under_an_offline_host(vm, uplink):
     vm.insert_card()
     vm.bridge(uplink)
+    vm.knob(1, "legacy_eswitch", 1)
     dpu.configure(vm, offload=Offload.DISABLED)
     result = dpu.apply(vm)
     assert (result.rc, result.held) == (2, SWITCHDEV)
     assert result.document["state"] == "RebootRequired"
     assert f"its p0 carries {uplink}" in result.document["message"]
     assert dpu.sets(vm) == [0, 0]
+    vm.knob(1, "legacy_eswitch", 0)
+    dpu.configured(vm)
+    assert dpu.ports(vm) == sorted([uplink, "c1pf0hpf"])
 
 
 def test_pod_network_on_other_port_is_protected(vm):
     vm.insert_card()
+    vm.knob(0, "mode", "switchdev")
+    vm.sh("udevadm settle; ip link set c1pf0hpf up")
     dpu.configure(vm, offload=Offload.DISABLED)
     vm.sh("""ip netns add pod; ip link set p1 up
              ip link add pod link p1 type macvlan mode bridge; ip link set pod netns pod; ip -n pod link set pod up""")
     result = dpu.apply(vm)
-    assert result.held == SWITCHDEV
+    assert result.held == SWITCHDEV[1:]
     assert "its p1 carries a link in another network namespace" in result.document["message"]
     vm.sh("ip netns del pod")
     dpu.apply(vm)
-    assert dpu.sets(vm) == [1, 1]
+    assert dpu.sets(vm) == [0, 1]
 
 
 def bonded(vm):
@@ -190,6 +196,7 @@ def test_infiniband_port_is_skipped(vm):
         "SetLink c1pf0hpf True",
         "AddPort br-ex c1pf0hpf",
         dpu.RECORD_MAC,
+        dpu.INSTALL_SERVICE,
     ]
     assert dpu.modes(vm) == ["switchdev", "legacy"]
 
@@ -205,6 +212,7 @@ def test_bluefield_3_is_supported(vm):
 def test_initramfs_network_is_reported_not_rebooted(vm):
     """Tang, iSCSI or `rd.neednet=1` leave a port up at every boot, so a reboot would not help."""
     vm.insert_card()
+    vm.knob(0, "legacy_eswitch", 1)
     dpu.configure(vm, offload=Offload.DISABLED)
     vm.sh("ip link set p0 up; ip address add 192.0.2.5/24 dev p0")
     assert vm.run("dpu-agent apply --stage early --retry-for 0").rc == 2
@@ -224,10 +232,13 @@ def test_late_driver_is_reported_not_rebooted(vm):
     assert (early.rc, dpu.sets(vm)) == (1, [0])
     vm.bridge()
     vm.sh(f"until [ -e /sys/bus/pci/devices/{FUNCTIONS[1]}/driver ]; do sleep 0.1; done; udevadm settle")
+    vm.knob(0, "legacy_eswitch", 1)
     result = dpu.apply(vm)
     assert set(result.reasons) == {"HostPfPending", "EarlyStageFailed"}
     assert f"Function {FUNCTIONS[1]} is not bound to mlx5_core" in result.document["message"]
     assert "Reboot the DPU" not in result.document["message"]
+    vm.knob(0, "legacy_eswitch", 0)
+    assert dpu.configured(vm).done[:2] == SWITCHDEV
     vm.sh("rm /run/dpu-agent/early.json")
 
 

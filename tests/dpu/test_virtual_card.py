@@ -293,3 +293,48 @@ def test_module_can_unload_before_devlink_releases_it(vm):
     vm.sh("echo 0 >/sys/kernel/rcu_expedited; udevadm settle")
     vm.insert_card()
     assert "BUG:" not in vm.sh("dmesg")
+
+
+def host_has_link(vm):
+    return vm.sh("ip link set hostpf1 up; cat /sys/class/net/hostpf1/carrier") == "1\n"
+
+
+def host_has_netdev(vm):
+    return vm.run("ip link show hostpf1").ok
+
+
+def test_host_has_a_link_only_while_its_representor_is_up(vm):
+    assert not host_has_link(vm)
+    change(vm, "switchdev", 1)
+    assert not host_has_link(vm)
+    vm.sh("ip link set c1pf1hpf up")
+    assert host_has_link(vm)
+    change(vm, "legacy", 1)
+    assert not host_has_link(vm)
+
+
+def test_failed_mode_change_takes_the_hosts_port(vm):
+    pages = f"/sys/kernel/debug/mlx5/{FUNCTIONS[1]}/pages/fw_pages_host_pf"
+    vm.knob(1, "legacy_eswitch", 1)
+    assert host_has_link(vm)
+    assert int(vm.read(pages)) > 0
+    vm.knob(1, "fail_sets", (1, errno.EINVAL))
+    assert change(vm, "switchdev", 1, check=False)
+    assert not host_has_link(vm)
+    assert int(vm.read(pages)) == 0
+
+
+def test_booting_host_waits_for_the_eswitch(vm):
+    vm.knob(1, "host_probe_ms", 120_000)
+    assert not host_has_netdev(vm)
+    change(vm, "switchdev", 1)
+    assert host_has_netdev(vm)
+
+
+def test_host_that_gave_up_needs_another_probe(vm):
+    vm.knob(1, "host_probe_ms", 1)
+    eventually(lambda: vm.knob_value(1, "host_probe_ms") == "0", "the host's driver to give up")
+    change(vm, "switchdev", 1)
+    assert not host_has_netdev(vm)
+    vm.knob(1, "host_probe_ms", 120_000)
+    assert host_has_netdev(vm)

@@ -32,6 +32,7 @@ def test_agent_pod_connects_the_host(site_and_vm):
     vm.wire_side()
     vm.host_side()
     vm.bridge()
+    assert not dpu.host_reaches_wire(vm, seconds=2)
     vm.join(DPU, lab.infra, lab.registry.port)
     site.add_nodes(lab.infra, infra_0=10)
     site.add_nodes(lab.tenant, dpu_host_0=31)
@@ -40,11 +41,6 @@ def test_agent_pod_connects_the_host(site_and_vm):
     # This image does not exist, so ovnkube-node stays out of the way of the emulated processor.
     site.add_tenant(ovnKubeImage=f"{REGISTRY}/ovnkube:none")
 
-    # As the manual describes, the agent changes the mode only if it may interrupt the network.
-    site.wait_condition("HostsConfigured", "False", contains="switchdev", timeout=EMULATED)
-    assert dpu.modes(vm) == ["legacy", "legacy"]
-    allow = json.dumps({"spec": {"hostConfig": {"maxDisruption": "LinkFlap"}}})
-    site.shell.run(f"kubectl patch okc cluster -n {SPACE} --type=merge -p '{allow}'")
     site.wait_condition("HostsConfigured", "True", timeout=EMULATED)
     site.wait_condition("MachineConfigApplied", "True", timeout=EMULATED)
     assert dpu.modes(vm) == ["switchdev", "switchdev"]
@@ -63,3 +59,8 @@ def test_agent_pod_connects_the_host(site_and_vm):
     dpu.pings(vm)
     (pod,) = site.pods("dpu-agent")
     assert containers(pod)["dpu-agent"]["restartCount"] == 0
+
+    site.shell.run(f"kubectl delete okc cluster -n {SPACE}")
+    site.wait(lambda: not site.pods("dpu-agent"), "the agent's pod to be gone", EMULATED)
+    dpu.pings(vm)
+    assert vm.sh("systemctl is-enabled dpu-host-port") == "enabled\n"

@@ -6,7 +6,6 @@ import sys
 import time
 from collections.abc import Sequence
 
-from dpu_shared.steps import Disruption
 from tools.programs.errors import LabError
 from tools.virtual_dpu import dpu
 from tools.virtual_dpu.image import build
@@ -111,7 +110,7 @@ def _furnish(vm: DpuVm, uplink: str, card: dict[str, str]) -> None:
     vm.write("/etc/br-ex-uplink", f"{uplink}\n")
     vm.write("/etc/card-parameters", f"CARD={' '.join(f'{name}={value}' for name, value in card.items())}\n")
     vm.write("/etc/systemd/system/dpu-agent.service", UNIT)
-    dpu.configure(vm, disruption=Disruption.LINK_FLAP)
+    dpu.configure(vm)
     vm.insert_card(**card)
     vm.sh(sides)
     vm.bridge(uplink)

@@ -35,7 +35,8 @@ EARLY_DONE = "The eswitches and udev rules are as configured."
 HOST_PORT = "c1pf0hpf"
 """The representor of the host's first PF."""
 RECORD_MAC = "RecordHostMac br-ex 0c:42:a1:5b:20:00"
-"""The last step of a first configuration, as `short` formats it."""
+INSTALL_SERVICE = "InstallHostPortService"
+"""The last two steps of a first configuration, as `short` formats them."""
 SOON = 60.0
 """The default timeout in seconds. An emulated guest on a busy machine is slow."""
 
@@ -407,6 +408,7 @@ def as_new(vm: DpuVm) -> DpuVm:
     vm.sh(f"""set -e
         {STOP}
         rm -f {PATH} {LAST_GOOD} {UPLINK} /run/{early.FILE}
+        rm -rf /etc/dpu-host-port /usr/local/bin/dpu-host-port /etc/systemd/system/{{,*/}}dpu-host-port.service
         for bridge in $(ovs-vsctl list-br); do ovs-vsctl del-br "$bridge"; done
         ovs-vsctl --if-exists remove open_vswitch . other_config hw-offload \
             -- remove open_vswitch . external_ids {OFFLOAD_MARK}

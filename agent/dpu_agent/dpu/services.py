@@ -3,6 +3,7 @@
 import errno
 from pathlib import Path
 
+from dpu_agent.dpu import host_port_service
 from dpu_agent.dpu.commands import Commands
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import BridgeBuilder
@@ -44,6 +45,12 @@ class Systemd:
             seconds=RESTART_SECONDS,
             hint=f"See `systemctl status {VSWITCHD}` and `journalctl -u {VSWITCHD}` on the DPU.",
         )
+
+    def install_host_port_service(self, settings: str) -> None:
+        host_port_service.install(self._commands.root, settings)
+
+    def host_port_settings(self) -> str:
+        return host_port_service.read_settings(self._commands.root)
 
     def early_stage_pending(self) -> bool:
         try:

@@ -398,6 +398,8 @@ class Observation:
     """Read only if the configured bridge is missing or has no uplink."""
     flows: Flows | None = _added(None, rare=True)
     """Read only for an uplink that no card is known to offload. None if not read, or if the query failed."""
+    host_port_settings: str | None = _added(None, rare=True)
+    """The settings of `dpu-host-port.service`. Empty if it is missing or outdated, None if not observed."""
     dead_flows: int | None = _added(0, rare=True)
     """The number of tc flows that send packets to a netdev that no longer exists. None if the query failed."""
     ip_network: IpNetwork | None = _added(None, rare=True)

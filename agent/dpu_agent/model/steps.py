@@ -202,6 +202,17 @@ class RecordHostMac:
         return f"record the host's MAC address {self.mac} on {self.bridge}"
 
 
+@dataclass(frozen=True, slots=True)
+class InstallHostPortService:
+    """Install or update `dpu-host-port.service`, which starts at the next boot without the agent's own units."""
+
+    settings: str = field(kw_only=True)
+
+    @property
+    def what(self) -> str:
+        return "install dpu-host-port.service"
+
+
 Action = (
     SetSwitchdev
     | InstallRules
@@ -217,6 +228,7 @@ Action = (
     | ReleaseNetdev
     | KeepPortNumber
     | RecordHostMac
+    | InstallHostPortService
     | PurgeFlows
     | ReattachBond
 )

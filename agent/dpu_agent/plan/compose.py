@@ -22,6 +22,7 @@ from dpu_agent.plan.bridge import bridge_state
 from dpu_agent.plan.bridge_steps import bridge_steps
 from dpu_agent.plan.dependencies import with_dependencies
 from dpu_agent.plan.host_network import is_host_connected
+from dpu_agent.plan.host_port_service import host_port_service_steps
 from dpu_agent.plan.known_uplink import known_host_pf_macs
 from dpu_agent.plan.offline_host import describe_host_port, is_host_offline
 from dpu_agent.plan.ports import (
@@ -73,6 +74,7 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
         needed += _restart(observation.ovs, changed=any(isinstance(step.action, SetOffload) for step in needed))
         if Blocks.BRIDGE not in blocked:
             needed += bridge_steps(observation, config)
+            needed += host_port_service_steps(observation, config)
     once = with_dependencies(_deduplicate(needed), observation, config.bridge)
     steps, held = _split_held(once, config, observation)
     if stage is Stage.EARLY:

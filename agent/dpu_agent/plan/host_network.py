@@ -5,7 +5,14 @@ from collections.abc import Iterable
 from dpu_agent.model.decision import Blocks, DpuProblem
 from dpu_agent.model.observation import EswitchMode, Observation
 from dpu_agent.model.reasons import Reason
-from dpu_agent.model.steps import InstallRules, KeepPortNumber, RecordHostMac, SetSwitchdev, TriggerUdev
+from dpu_agent.model.steps import (
+    InstallHostPortService,
+    InstallRules,
+    KeepPortNumber,
+    RecordHostMac,
+    SetSwitchdev,
+    TriggerUdev,
+)
 from dpu_agent.plan.bond import lost_block
 from dpu_agent.plan.bridge import bridge_state
 
@@ -25,7 +32,7 @@ HARMLESS_PROBLEMS = frozenset(
 )
 """Problems that do not affect a connected host. Its uplink is in switchdev mode and has a link, so those about a
 function or a bond's member concern the other one."""
-HARMLESS_STEPS = (InstallRules, SetSwitchdev, TriggerUdev, KeepPortNumber, RecordHostMac)
+HARMLESS_STEPS = (InstallRules, SetSwitchdev, TriggerUdev, KeepPortNumber, RecordHostMac, InstallHostPortService)
 """The same for steps that are pending, held back or failing."""
 _TOLERABLE = HARMLESS_PROBLEMS | {Reason.LAG_NOT_OFFLOADED, Reason.NETWORK_PENDING}
 """Problems with which traffic still passes, though it may be slow."""

@@ -12,6 +12,7 @@ from dpu_agent.model.observation import Flows, Observation
 from dpu_agent.model.steps import (
     Action,
     AddPort,
+    InstallHostPortService,
     InstallRules,
     KeepPortNumber,
     MovePort,
@@ -185,6 +186,9 @@ class _Face:
             yield bool(removed)
         finally:
             self._part.qdiscs |= removed
+
+    def install_host_port_service(self, settings):
+        self._part.act(InstallHostPortService(settings=settings))
 
     def restart_vswitchd(self):
         self._part.act(RestartVswitchd())

@@ -15,6 +15,7 @@ from dpu_agent.model.observation import (
 )
 from dpu_agent.model.steps import (
     AddPort,
+    InstallHostPortService,
     InstallRules,
     KeepPortNumber,
     MovePort,
@@ -108,6 +109,8 @@ def _after(world, step):
             return worlds.with_bridge(world, bridge, host_ofport=ofport)
         case RecordHostMac(bridge, mac):
             return worlds.with_bridge(world, bridge, host_mac=mac)
+        case InstallHostPortService(settings=settings):
+            return replace(world, host_port_settings=settings)
         case _:
             assert_never(step.action)
 

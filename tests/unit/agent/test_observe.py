@@ -193,6 +193,10 @@ class Links(Part):
 
 class Services(Part):
     silent = True
+    install_host_port_service = Part._forbidden
+
+    def host_port_settings(self):
+        return ""
 
     def bridge_builder(self):
         if self.silent:
@@ -240,6 +244,7 @@ def seen_by_udev(netdev):
 
 
 WHOLE = Observation(
+    host_port_settings="",
     boot_id="boot",
     platform=PLATFORM,
     functions=(
@@ -349,7 +354,7 @@ def test_observation_succeeds_if_everything_fails():
         for query in ("boot_id", "platform", "functions", "netdevs", "early", "other_managers", "read", "rules"):
             part.failing[query] = wrong(f"No {query}.")
     world = scene.observe()
-    assert dataclasses.replace(world, unseen=()) == Observation(configuration=CONFIGURATION)
+    assert dataclasses.replace(world, unseen=()) == Observation(configuration=CONFIGURATION, host_port_settings="")
     assert {each.what for each in world.unseen} == {"sysfs", "ovsdb", "udev"}
 
 

@@ -77,7 +77,7 @@ def _install(vm: DpuVm, folder: Path) -> Member:
         member.configure(registry.archive("dpu-agent", agent_archive()))
         say("boot: a DPU that has not pulled its agent image yet")
         member.boot()
-        dpu.wait_for_log(vm, "dpu-agent", "RebootRequired: ", timeout=TIMEOUT)
+        dpu.wait_for_log(vm, "dpu-agent", " Ready: ", timeout=TIMEOUT)
     return member
 
 
