@@ -23,5 +23,6 @@ def test_demo_configures_the_virtual_dpu():
     )  # fmt: skip
     assert done.returncode == 0, done.stdout + done.stderr
     assert "reports Ready: switchdev mode, hardware offload, c1pf0hpf in br-ex" in done.stdout
+    assert re.search("ping fails on the cold card.*ping passes with the resource applied", done.stdout, re.DOTALL)
     assert "the ping passes the same flows" in done.stdout
     assert re.search("tenant-1 +cluster +Ready", done.stdout)

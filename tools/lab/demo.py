@@ -125,8 +125,9 @@ def _run_demo(lab: Lab, stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
     with steps.waiting("starting two control planes"):
         lab.up()
         lab.start_hosts()
+        lab.install_dpus()
         lab.credentials.install(nodes=())  # the operator admits the hosts
-    steps.say("two clusters are up: infra with three DPUs, and a tenant whose three hosts are ordinary workers")
+    steps.say("two clusters are up: infra with three new DPUs, and a tenant whose three hosts are offline behind them")
     # Simulated pods send no traffic that could be verified.
     start_operator(stage, steps, hooks, hosts={"names": list(HOSTS), "maxUnavailable": 2, "verification": "Disabled"})
 

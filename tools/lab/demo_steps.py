@@ -16,6 +16,7 @@ import yaml
 
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
+from tools.lab.cluster.client import is_ready
 from tools.lab.hosts import sriov_operator
 from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS, Lab
@@ -79,8 +80,6 @@ class DemoHooks:
 
     timeout = TIMEOUT
     """Timeout for one step, in seconds."""
-    config: Mapping[str, Any] = {}
-    """Additional fields for the OVNKubeConfig's spec."""
     environment: Mapping[str, str] = {}
     """Additional environment variables for the operator."""
     note = "`make demo DPU=vm` adds a virtual DPU with the real agent and real packets."
@@ -113,7 +112,7 @@ def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks, **spec: Any) ->
             admin.patch("v1/Node", dpu, {"metadata": {"annotations": {"dpu.openshift.io/tenant-node": host}}})
     hooks.installed(lab, steps)
     stage.process.start()
-    resource = config(SPACE, **hooks.config, **spec)
+    resource = config(SPACE, **spec)
     style = None if spec else False  # compact for the demo's output; otherwise so that a user can append fields
     (lab.folder / CONFIG_FILE).write_text(yaml.safe_dump(resource, sort_keys=False, default_flow_style=style))
     shutil.copy(lab.tenant.admin_kubeconfig, lab.folder / TENANT_KUBECONFIG)
@@ -129,7 +128,9 @@ def configure_dpus(stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
     wait(stage, steps, "MachineConfigApplied", timeout=hooks.timeout + size)
     hooks.applied(stage.lab, stage, steps)
     wait(stage, steps, "HostsConfigured", timeout=hooks.timeout)
-    steps.say(f"{size} of {size} DPUs run the operator's MachineConfig, and their agents report Ready")
+    tenant = stage.lab.tenant.admin
+    stage.wait(lambda: all(map(is_ready, tenant.list("v1/Node"))), "the hosts to be Ready", timeout=TIMEOUT + size)
+    steps.say(f"{size} of {size} DPUs run the operator's MachineConfig, and their agents have connected the hosts")
 
 
 def report(lab: Lab, stage: Stage, nodes: Iterable[str], state: State = State.READY, message: str = "") -> None:

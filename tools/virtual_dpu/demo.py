@@ -2,15 +2,15 @@
 
 import contextlib
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 from dpu_shared import node_report
 from dpu_shared.node_report import State
 from tools.images.archives import agent_archive
 from tools.images.registry_server import digest_of, plain_registry
 from tools.lab.demo_steps import DemoHooks, Steps, report
+from tools.lab.hosts import cards
 from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage
 from tools.programs.errors import LabError
@@ -28,29 +28,30 @@ class VirtualDpu(DemoHooks):
     """The demo's hooks for a virtual DPU."""
 
     timeout = TIMEOUT
-    config: Mapping[str, Any] = {"hostConfig": {"maxDisruption": "LinkFlap"}}
     note = f"{NODE} is a virtual BlueField-2, with a real kernel, Open vSwitch and agent, and carries real packets."
 
     def __init__(self, member: Member, archive: Path) -> None:
-        self._member = member
+        self.member = member
         self.environment = {"RELATED_IMAGE_AGENT": member.image(digest_of(archive))}
 
     def installed(self, lab: Lab, steps: Steps) -> None:
         """Join the virtual DPU to the cluster as the first of the three DPUs."""
-        self._member.join(lab.infra, NODE)
-        self._member.follow(lab.infra, NODE, steps.say)
+        self.member.join(lab.infra, NODE)
+        self.member.follow(lab.infra, NODE, steps.say)
         steps.say(f"{NODE} is a virtual BlueField-2, which has the kubelet's certificate and nothing of ours")
+        self.ping(lab, steps, "on the cold card", passes=False)
 
     def applied(self, lab: Lab, stage: Stage, steps: Steps) -> None:
         """Wait for the real agent's report, then write simulated reports for the other two DPUs."""
         with steps.waiting(f"{NODE} pulls its agent from a registry and configures itself"):
             _wait_for_report(lab, ready=True)
         steps.say(f"the agent on {NODE} reports Ready: switchdev mode, hardware offload, c1pf0hpf in br-ex")
+        self.ping(lab, steps, "with the resource applied, and default settings", passes=True)
         report(lab, stage, DPUS[1:])
 
     def serving(self, lab: Lab, steps: Steps) -> None:
         """Send the host's packets through flows like ovnkube's, before and after the driver recreates its port."""
-        vm = self._member.vm
+        vm = self.member.vm
         with steps.waiting("sending the host's ping"):
             number = dpu.install_gateway_flows(vm)
             _expect_ping(vm, passes=True)
@@ -68,6 +69,13 @@ class VirtualDpu(DemoHooks):
             _expect_ping(vm, passes=True)
             restored = vm.sh(f"ovs-vsctl get interface {dpu.HOST_PORT} ofport").strip()
         steps.say(f"the representor returns as port {restored}: the ping passes the same flows, and {NODE} is Ready")
+
+    def ping(self, lab: Lab, steps: Steps, when: str, *, passes: bool) -> None:
+        """Require this result of the host's ping, and let the simulated host follow it."""
+        with steps.waiting("sending the host's ping"):
+            _expect_ping(self.member.vm, passes=passes)
+        cards.set_connected(lab.infra.admin, NODE, connected=passes)
+        steps.say(f"the host's ping {'passes' if passes else 'fails'} {when}")
 
 
 def _wait_for_report(lab: Lab, *, ready: bool) -> node_report.NodeReport:
@@ -99,5 +107,9 @@ def virtual_dpu(steps: Steps) -> Iterator[VirtualDpu]:
     ):
         registry.archive("dpu-agent", archive)
         member.furnish()
+        vm.insert_card()
+        vm.host_side()
+        vm.wire_side()
+        vm.bridge()
         steps.say("a virtual BlueField-2 runs, and a registry has the agent's image")
         yield VirtualDpu(member, archive)
