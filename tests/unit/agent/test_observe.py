@@ -305,7 +305,9 @@ def test_errors_are_recorded_and_the_rest_is_observed(part, query, what, lost):
 
 def test_early_stage_reads_ovsdb_only_if_it_forwards(monkeypatch):
     scene = Scene()
-    assert scene.observe(at_boot=True) == dataclasses.replace(WHOLE, ovs=None), "nothing is reported as unseen"
+    assert scene.observe(at_boot=True) == dataclasses.replace(WHOLE, ovs=None, host_port_settings=None), (
+        "nothing is reported as unseen"
+    )
     assert scene.ovsdb.queries == []
     scene.sysfs.failing["netdevs"] = wrong("It is broken.")
     assert scene.observe(at_boot=True).ovs == WHOLE.ovs
