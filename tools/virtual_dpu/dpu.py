@@ -397,7 +397,9 @@ def install_gateway_flows(vm: DpuVm, uplink: str = "p0") -> int:
 
 def host_reaches_wire(vm: DpuVm, *, seconds: int = 60) -> bool:
     """Return whether one of the host's pings to the uplink's network gets a reply within this time."""
-    return vm.run(f"ip netns exec host ping -q -c 1 -i 0.5 -w {seconds} {WIRE_ADDRESS}", timeout=seconds + SOON).ok
+    # ping exits as soon as ARP has failed, whatever its own deadline is.
+    ping = f"ip netns exec host ping -q -c 1 -i 0.5 -w 2 {WIRE_ADDRESS}"
+    return vm.run(f"until {ping}; do ((SECONDS < {seconds})) || exit; done", timeout=seconds + SOON).ok
 
 
 def as_new(vm: DpuVm) -> DpuVm:
