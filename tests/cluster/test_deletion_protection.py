@@ -5,6 +5,7 @@ import subprocess
 import pytest
 
 from dpu_operator import cli
+from dpu_operator.plan.conditions.removing import LEFT_ON_DPUS
 from tests.cluster import health
 from tests.cluster.test_spec_hosts import FIRST, SECOND, site
 from tools import yamlfiles
@@ -40,6 +41,12 @@ def set_spec(stage, **fields):
 def wait_for_response(stage, message):
     """Wait for the API server's cache of the resource, from which the policies for namespaces read."""
     stage.wait(lambda: message in delete(stage, *NAMESPACE, DRY_RUN).stderr, f"the response {message!r}", 60)
+
+
+def is_released(stage, words):
+    """Return whether a deletion would succeed, with only the notice of what stays on the DPUs."""
+    done = delete(stage, *words, DRY_RUN)
+    return done.returncode == 0 and [LEFT_ON_DPUS in line for line in done.stderr.splitlines()] == [True]
 
 
 def assert_protected(stage, hosts):
@@ -102,7 +109,7 @@ def test_protection_lasts_from_hand_over_to_take_back(site):
     site.consent()
     set_spec(stage, deletionProtection="Enabled")
     stage.wait_condition("DeletionProtected", "True")
-    assert delete(stage, *RESOURCE, DRY_RUN).stderr == ""
+    stage.wait(lambda: is_released(stage, RESOURCE), "the notice", 60)
 
     site.hold_in_reboot(names=[FIRST])
     assert_protected(stage, FIRST)
@@ -116,7 +123,7 @@ def test_protection_lasts_from_hand_over_to_take_back(site):
 
     site.set_hosts(takeBack=[FIRST, SECOND])
     site.wait("HostsMoved")
-    assert delete(stage, *RESOURCE, DRY_RUN).stderr == "", "docs/remove.md waits only for that condition"
-    stage.wait(lambda: delete(stage, *NAMESPACE, DRY_RUN).stderr == "", "the namespace to be released")
+    assert is_released(stage, RESOURCE), "docs/remove.md waits only for that condition"
+    stage.wait(lambda: is_released(stage, NAMESPACE), "the namespace to be released")
     assert delete(stage, *RESOURCE).returncode == 0
     stage.wait(lambda: health.gone(stage), "the resource to be gone", 120)

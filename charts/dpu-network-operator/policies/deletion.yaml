@@ -114,6 +114,12 @@ spec:
     messageExpression: >-
       'This deletion takes the pod network from ' + string(variables.hosts) +
       '. To restore it, take the hosts back as docs/remove.md describes.'
+  - expression: >-
+      variables.hosts != '' || has(variables.config.metadata.deletionTimestamp) ||
+      variables.config.?status.?dpus.?total.orValue(0) == 0
+    message: >-
+      Each configured DPU keeps dpu-host-port.service, without which its host has no port on the card.
+      To remove that too, run `dpu-host-port remove` on the DPU.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

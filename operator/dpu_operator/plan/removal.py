@@ -55,7 +55,7 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
     """Return the plan for a deleted resource whose hosts must be drained first, and what its finalizer waits for.
 
     Each DPU serves its host until it reboots: its ovnkube-node pod stays, and the copied certificates are still
-    renewed. The reboot removes the agent, and the host has no network from then on.
+    renewed. The reboot removes the agent, and the pods of a handed-over host have no network from then on.
     """
     tenant = verified(tenant, infra)
     topology = detect(tenant, last_known=text_at(infra.config, "status", "topology")).topology
@@ -118,7 +118,7 @@ def _conditions(infra: InfraCluster, message: str, now: Iterable[Condition] = ()
     evaluated = (
         *now,
         Condition("MachineConfigApplied", Truth.FALSE, Reason.REMOVING, message),
-        Condition("Progressing", Truth.TRUE, Reason.REMOVING, message),
+        Condition("Progressing", Truth.TRUE, Reason.REMOVING, f"{message} {removing.LEFT_ON_DPUS}"),
     )
     types = {condition.type for condition in evaluated}
     return (*(Condition.from_status(each) for each in infra.conditions if each["type"] not in types), *evaluated)

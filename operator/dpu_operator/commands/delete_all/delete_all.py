@@ -17,7 +17,7 @@ from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.observe import snapshot
 from dpu_operator.plan import dependent_hosts
-from dpu_operator.plan.conditions import deletion_protected
+from dpu_operator.plan.conditions import deletion_protected, removing
 from dpu_shared import console
 
 PAUSE = 2.0
@@ -36,6 +36,7 @@ def main(options: DeleteOptions) -> int:
     access = infra_access(options)
     if found := asyncio.run(_list_once(access)):
         console.show(_describe_deletion(access, found))
+        console.show(removing.LEFT_ON_DPUS)
         console.warn(*_outage_warnings(found))
         require_confirmation("Delete?", yes=is_unattended(yes=options.yes))
     try:

@@ -20,6 +20,12 @@ from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.maintenance import pool_drains
 from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION, is_namespace_terminating, skips_wait
 
+LEFT_ON_DPUS = (
+    "Each configured DPU keeps dpu-host-port.service, without which its host has no port on the card. "
+    "To remove that too, run `dpu-host-port remove` on the DPU."
+)
+"""The chart's policies/deletion.yaml shows the same message to kubectl."""
+
 
 @dataclass(frozen=True, slots=True)
 class RemovalProgress:

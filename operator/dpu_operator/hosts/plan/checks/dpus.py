@@ -52,7 +52,7 @@ def dpu_itself(host: HostState, dpu: ServingDpu) -> Iterator[Finding]:
     if problem := hand_over.dpu_problem(dpu):
         yield failed(problem.message)
     elif hand_over.pending_change(dpu) and not host.by_operator:
-        # Every new DPU has one. The operator would keep the warning in its status after the change is applied.
+        # The operator would keep the warning in its status after the change is applied.
         yield warning(
             f"The DPU of {host.name} has a change that maxDisruption holds back. Its agent applies it when the host is "
             "empty, which interrupts the host's network for a moment."

@@ -10,6 +10,7 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.kinds import LEASE, OVN_KUBE_CONFIG
 from dpu_operator.model.objects import Ref
+from dpu_operator.plan.conditions.removing import LEFT_ON_DPUS
 from tests.unit.operator.hostile_kubeconfigs import MARK, good, written
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.test_cli import is_error_with_hint, run
@@ -65,6 +66,7 @@ def infra(monkeypatch, tmp_path):
 
 DELETION_PLAN = (
     f"In the infra cluster {SERVER} this deletes tenant-1/cluster and tenant-2/cluster. Each of their DPUs reboots.\n"
+    f"{LEFT_ON_DPUS}\n"
 )
 
 
