@@ -14,5 +14,3 @@ spec:
   hostConfig:
     # The bridge that has the uplink on NVIDIA's operating system.
     bridge: ovsbr1
-    # The agent starts after the network, so it has to interrupt the link to change the card's mode.
-    maxDisruption: LinkFlap

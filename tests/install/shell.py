@@ -49,7 +49,7 @@ class Shell:
         path.write_text(f'#!/bin/sh\nexec {shlex.join(argv)} "$@"\n')
         path.chmod(path.stat().st_mode | stat.S_IXUSR)
 
-    def run(self, text, stdin="", ends=0):
+    def run(self, text, stdin="", ends=0, *, interactive=False):
         """Run a code block and return its output.
 
         Every command must succeed, except that the last must exit with `ends`. Shell functions persist between calls.
@@ -57,7 +57,7 @@ class Shell:
         known = self.folder / ".functions"
         known.touch()
         with confirming_terminal() as terminal:
-            source = {"stdin": terminal} if "dpu-operator hosts" in text else {"input": stdin}
+            source = {"stdin": terminal} if interactive or "dpu-operator hosts" in text else {"input": stdin}
             ran = subprocess.run(
                 ["bash", "-euo", "pipefail", "-c", f"source {known}\n{text}\ndeclare -f > {known}"],
                 cwd=self.folder, env=self._environment(), capture_output=True, text=True, check=False, **source,

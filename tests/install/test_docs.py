@@ -16,8 +16,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from dpu_shared.node_report import State
-from dpu_shared.steps import Disruption
 from tests.cluster import health
 from tests.cluster.test_conditions import report
 from tests.cluster.test_maintenance import (
@@ -131,6 +129,7 @@ def prepare_the_tenant(reader):
 
 
 def serve_the_tenant(stage, reader):
+    stage.lab.install_dpus()
     reader.run_block("kubectl create namespace tenant-1")
     reader.run_block("kubectl create rolebinding dpu-network-operator-tenant")
     reader.run_block("--from-file=config=tenant-dpus.kubeconfig")
@@ -141,13 +140,10 @@ def serve_the_tenant(stage, reader):
     stage.wait_condition("TenantObjectsSynced", "True")
 
     stage.wait_condition("MachineConfigApplied", "True")
-    for dpu in DPUS:  # they have rebooted, but the agent started too late to set the card's mode
-        report(stage, dpu, State.REBOOT_REQUIRED, "The eswitch is in legacy mode.", waits_for=Disruption.LINK_FLAP)
-    stage.wait_condition("HostsConfigured", "False", reason="WaitingForHandOver")
-    stage.wait(lambda: "WaitingForHandOver" in reader.run_block("kubectl get okc -A"), "the documented status")
     for dpu in DPUS:
-        boot(stage, dpu)
+        report(stage, dpu)
     stage.wait_condition("HostsConfigured", "True")
+    stage.wait(lambda: "WaitingForHandOver" in reader.run_block("kubectl get okc -A"), "the documented status")
 
 
 def boot(stage, dpu):

@@ -6,22 +6,18 @@ firmware needs a card.
 
 import re
 import shutil
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from types import SimpleNamespace
 
 import pytest
 
-from dpu_shared.node_report import State
-from dpu_shared.steps import Disruption
-from tests.cluster.test_conditions import report
-from tests.cluster.test_hosts import apply_change_when_permitted
 from tests.cluster.test_spec_hosts import simulated_probes
+from tests.install.cold_cards import agents_on_cold_cards
 from tests.install.test_docs import reader, stage
 from tests.unit.docpages import blocks, page, without
 from tools.lab import machines, system_pods
-from tools.lab.hosts import sriov_operator
-from tools.lab.lab import DPUS
+from tools.lab.cluster import mco_rules
+from tools.lab.cluster.client import annotations_of, name_of
+from tools.lab.hosts import sriov_operator, workers
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs.waiting import eventually
 
@@ -30,10 +26,10 @@ __all__ = ["reader", "stage"]
 END = "--- end of a block ---"
 
 
-def steps():
+def steps(part):
     """Return each block of commands, with the output that the page shows after it."""
     found = []
-    for language, text in blocks(without(page("tutorial.md"), "## Before you begin")):
+    for language, text in blocks(part):
         found.append((found.pop()[0], text) if language == "text" else (text, ""))
     return found
 
@@ -44,36 +40,14 @@ def matches(shown, printed):
     return bool(re.fullmatch(".*".join(parts), " ".join(printed.split())))
 
 
-@contextmanager
-def new_agents(stage):
-    """Act as agents that were installed too late in their boot to set the card's mode."""
-
-    def run():
-        stage.wait(
-            lambda: stage.lab.infra.admin.find("apps/v1/DaemonSet", "ovnkube-node", "tenant-1"), "a tenant", timeout=180
-        )
-        stage.wait_condition("MachineConfigApplied", "True", timeout=120)
-        for dpu in DPUS:
-            report(stage, dpu, State.REBOOT_REQUIRED, "The eswitch is in legacy mode.", waits_for=Disruption.LINK_FLAP)
-        for dpu, host in zip(DPUS, HOSTS, strict=True):
-            apply_change_when_permitted(stage, dpu, host)
-
-    with ThreadPoolExecutor(1) as background:
-        agents = background.submit(run)
-        yield
-    agents.result()
-
-
 @pytest.fixture
 def own_pods(stage):
-    """Give both clusters OpenShift's own pods, with replicas on DPUs and on hosts. They must work in the end."""
+    """Put OpenShift's own pods on the DPUs; `join` adds the tenant's. All of them must work in the end."""
     infra = stage.lab.infra.admin
     tenant = stage.lab.tenant.admin
     system_pods.set_control_plane_schedulable(tenant, schedulable=False)
-    for cluster in (infra, tenant):
-        system_pods.install(cluster)
-    system_pods.start_dns_pods(tenant)
-    stage.wait(lambda: all(map(system_pods.are_scheduled, (infra, tenant))), "the clusters' own pods to have nodes")
+    system_pods.install(infra)
+    stage.wait(lambda: system_pods.are_scheduled(infra), "the infra cluster's own pods to have nodes")
     stage.wait(lambda: not system_pods.problems(infra), "the infra cluster's own pods to run")
     system_pods.set_topology(infra, "HighlyAvailable")
     system_pods.add_infra_workers(infra)
@@ -84,6 +58,29 @@ def own_pods(stage):
 
     yield
     eventually(lambda: not problems(), "the clusters' own pods to work", on_timeout=problems)
+
+
+def join(stage, hosts):
+    """Register the hosts' Nodes, which become Ready only behind a configured DPU, and put system pods on them."""
+    tenant = stage.lab.tenant.admin
+    for node in hosts:
+        tenant.create(workers.as_joined(node, annotations_of(node)[mco_rules.CURRENT]))
+        # Admission taints every new node, and no controller in this cluster would remove the taint.
+        patch = {"metadata": {"annotations": annotations_of(node)}, "spec": {"taints": None}}
+        tenant.patch("v1/Node", name_of(node), patch)
+    tenant.patch("v1/Node", "worker-1", {"spec": {"unschedulable": True}})
+    system_pods.install(tenant)
+    system_pods.start_dns_pods(tenant)
+    stage.wait(lambda: system_pods.are_scheduled(tenant), "the tenant's own pods to have nodes")
+    tenant.patch("v1/Node", "worker-1", {"spec": {"unschedulable": None}})
+
+
+def follow(shell, text):
+    """Run the commands of a part of the page, and compare their output with it."""
+    script = "exec 2>&1\n" + f"echo '{END}'\n".join(commands for commands, _ in steps(text))
+    outputs = shell.run(script, interactive=True).split(END)
+    for (commands, shown), printed in zip(steps(text), outputs, strict=True):
+        assert matches(shown, printed), f"{commands}\nprints:{printed}"
 
 
 @pytest.mark.parametrize(
@@ -99,11 +96,14 @@ def test_tutorial_prints_what_it_shows(stage, reader):
     shutil.copy(stage.lab.infra.direct_kubeconfig, shell.folder / "infra-admin.kubeconfig")
     tenant.delete("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")  # a new tenant has none
     tenant.apply(sriov_operator.settings())
+    for_dpus, for_hosts = without(page("tutorial.md"), "## Before you begin").split("## Step 5: Add the hosts")
+    hosts = [tenant.get("v1/Node", host) for host in HOSTS]
 
-    script = "exec 2>&1\n" + f"echo '{END}'\n".join(commands for commands, _ in steps())
-    with new_agents(stage), simulated_probes(SimpleNamespace(tenant=tenant), [""]):
-        outputs = shell.run(script).split(END)
+    with agents_on_cold_cards(stage.lab, shell.folder), simulated_probes(SimpleNamespace(tenant=tenant), [""]):
+        for host in HOSTS:
+            tenant.delete("v1/Node", host)
+        follow(shell, for_dpus)
+        join(stage, hosts)
+        follow(shell, for_hosts)
 
-    for (commands, shown), printed in zip(steps(), outputs, strict=True):
-        assert matches(shown, printed), f"{commands}\nprints:{printed}"
     assert {pod["spec"]["nodeName"] for pod in tenant.list("v1/Pod", "demo")} & set(HOSTS)
