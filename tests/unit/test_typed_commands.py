@@ -23,6 +23,11 @@ UNTRIED = {
     "mstconfig -d {address} set LAG_RESOURCE_ALLOCATION=1",
     "mstconfig -d {found[0].address} set LINK_TYPE_P1=ETH",
     "lspci -d 15b3:",
+    "lspci -k -d 15b3:",
+    "cat /sys/kernel/debug/mlx5/0000:03:00.0/lag/type",
+    "cat /sys/kernel/debug/mlx5/0000:03:00.0/pages/fw_pages_host_pf",
+    "echo 0000:03:00.0 >/sys/bus/pci/drivers/mlx5_core/bind",
+    "echo 1 >/sys/bus/pci/devices/0000:03:00.0/sriov_numvfs",
     "chronyc sources",
     "chronyc tracking",
     # they are for the reader's own registry
@@ -38,6 +43,8 @@ UNTRIED = {
     # the DPUs' own start script runs it in tests/ovn
     "ovn-sbctl --if-exists chassis-del {quoted(chassis_id)}",
     "ovn-sbctl show",
+    # tests/dpu/test_boot.py runs it
+    "dpu-host-port remove",
     # typed by tests of the installation
     "cosign generate-key-pair",
     "helm show values charts/dpu-network-operator",
