@@ -8,7 +8,6 @@ import shlex
 from dataclasses import dataclass, replace
 
 from dpu_agent.api.address import PORT
-from dpu_shared.steps import Disruption
 from tests.dpu.matrix import GUEST
 from tests.dpu.matrix.tenants import MANAGEMENT_ADDRESS, POD_GATEWAY
 from tests.ovn.dpu import NODE, TENANT_NODE, VARIABLES
@@ -96,8 +95,8 @@ class Site:
             ip -n wire link set switch up
             ip -n wire address add {WIRE_ADDRESS}/24 dev switch
             ip -n wire address add {OUTSIDE}/32 dev lo""")
-        # In the order of a boot. LinkFlap lets the agent undo a return to legacy mode.
-        dpu.configure(vm, disruption=Disruption.LINK_FLAP)
+        # In the order of a boot.
+        dpu.configure(vm)
         vm.sh("dpu-agent apply --stage early && ovs-vsctl set open_vswitch . other_config:hw-offload=true", timeout=300)
         vm.bridge("bond0")
         self.start_agent()
