@@ -139,7 +139,8 @@ STEPS = {
         legacy_in_use(), [InstallRules(), SetOffload(enabled=True)],
         [SetSwitchdev(F0), SetSwitchdev(F1), RestartVswitchd()]),
     "two eswitches, one of them in use: both wait": (
-        with_function(legacy(legacy(healthy(), F0), F1), F0, host_pf_pages=1), [], [SetSwitchdev(F0), SetSwitchdev(F1)]),
+        with_function(legacy(legacy(healthy(), F0), F1), F0, host_pf_pages=1), [],
+        [SetSwitchdev(F0), SetSwitchdev(F1)]),
     "an eswitch does not wait for a step of another kind": (
         with_ovs(legacy(healthy(), F1), offload_set_under=VSWITCHD), [SetSwitchdev(F1)], [RestartVswitchd()]),
     "rules that are not there": (replace(healthy(), rules=Rules.ABSENT), [InstallRules()], []),
