@@ -43,9 +43,15 @@ def test_hosts_stay_served_through_upgrade_and_rollback(site, stage, reader, age
     assert pages.run_block("agent-version").count(SIMULATED_AGENT) == len(DPUS)
     pages.run_block("dpu-operator status")
 
-    with undisturbed(stage, pages, agents):
-        for step in ("get sriovoperatorconfig", "hosts manifests", "--server-side", "--dpu-credential certificate"):
+    assert hand_overs(stage) == hosts
+
+    with host_reboots(stage, pages):
+        for step in ("get sriovoperatorconfig", "hosts manifests", "--server-side"):
             pages.run_block(step)
+    hosts = hand_overs(stage)
+
+    with undisturbed(stage, pages, agents):
+        pages.run_block("--dpu-credential certificate")
         pages.add_fields("taintHosts: Enabled")
         pages.run_block(ADD_TENANT)
         pages.run_block("condition=HostTaintsApplied")
@@ -71,7 +77,9 @@ def test_hosts_stay_served_through_upgrade_and_rollback(site, stage, reader, age
     assert dpus_have_token(stage)
     assert pages.left == []
 
-    # 0.3.0 can still move hosts under the newer manifests.
+    # With its own MachineConfig, 0.3.0 can still move hosts under the newer manifests.
+    with host_reboots(stage, pages):
+        pages.shell.run(f"{earlier} hosts prepare --tenant-kubeconfig {ADMIN} --yes")
     pages.shell.run(f"{TENANT} scale deployment web -n {SHOP} --replicas=3")
     for take_back, state in ((HOSTS[0], "TakenBack"), ("", "HandedOver")):
         patch = f"spec: {{hosts: {{takeBack: [{take_back}]}}}}"
@@ -125,6 +133,20 @@ def drained_reboots(stage, reader, agents):
     stage.wait(lambda: len(agents.reboots) >= len(DPUS), "every DPU to reboot", timeout=240)
     wait_until_loaded(stage, reader)
     assert sorted(agents.reboots) == [(dpu, []) for dpu in DPUS]
+
+
+@contextmanager
+def host_reboots(stage, reader):
+    """The block must make each host reboot for another MachineConfig, and stay handed over."""
+
+    def boots():
+        return {boot for _, boot, _ in hand_overs(stage).values()}
+
+    before = boots()
+    yield
+    stage.wait(lambda: boots().isdisjoint(before), "every host to reboot", timeout=240)
+    wait_until_loaded(stage, reader)
+    assert {state for state, _, _ in hand_overs(stage).values()} == {"HandedOver"}
 
 
 @contextmanager

@@ -43,9 +43,9 @@ def set_connected(infra: Client, dpu: str, *, connected: bool) -> None:
 def step(tenant: Client, infra: Client, hosts: Collection[str]) -> None:
     """Cut off each host whose DPU does not connect it, and bring the others back."""
     dpus = {name_of(node): node for node in infra.list("v1/Node")}
-    for dpu in dpus.values():
-        if DISCONNECTED in annotations_of(dpu) and _is_set_up(dpu):
-            set_connected(infra, name_of(dpu), connected=True)
+    for name, node in dpus.items():
+        if DISCONNECTED in annotations_of(node) and _is_set_up(node):
+            set_connected(infra, name, connected=True)
     for host in tenant.list("v1/Node"):
         dpu = dpus.get(dpu_in(name_of(host)))
         if name_of(host) in hosts and dpu is not None:
