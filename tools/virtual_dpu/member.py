@@ -23,7 +23,7 @@ from tools.lab.cluster import mco_rules as rules
 from tools.lab.cluster.controlplane import ControlPlane
 from tools.virtual_dpu import dpu
 from tools.virtual_dpu.machineconfig import Daemon
-from tools.virtual_dpu.qemu.vm import HOST, RULES, RULES_FILE, DpuVm
+from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, HOST, RULES, RULES_FILE, DpuVm
 
 AT_BOOT = "/etc/card-at-boot"
 """If this guest script exists, the card is inserted at boot and the script then sets its knobs."""
@@ -80,7 +80,12 @@ class Member:
         self.vm.wire_side()
 
     def join(self, infra: ControlPlane, node: str) -> None:
-        """Install the credentials of a kubelet that has joined the cluster."""
+        """Install the credentials of a kubelet that has joined the cluster, and report the bridge's address for it."""
+        addresses = infra.admin.get("v1/Node", node)["status"]["addresses"]
+        for each in addresses:
+            if each["type"] == "InternalIP":
+                each["address"] = BRIDGE_ADDRESS
+        infra.admin.patch("v1/Node", node, {"status": {"addresses": addresses}}, subresource="status")
         folder = Path(tempfile.mkdtemp(prefix="dpu-kubelet-"))
         try:
             dpu.join(self.vm, infra, node, folder)
