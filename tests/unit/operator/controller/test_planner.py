@@ -31,7 +31,7 @@ async def serving(monkeypatch, dpus=12):
     ((infra, tenant),) = worlds(dpus, 1)
     cards = [card_report(name_of(host), f"02:01:00:00:00:{number:02x}") for number, host in enumerate(tenant.nodes)]
     async with opened(monkeypatch, tenant=[*stored_objects(tenant), *cards]) as stage:
-        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": NAMESPACE}}
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": NAMESPACE}, "spec": {"hostNetwork": True}}
         for obj in (*infra.nodes, *(merged(each, pod) for each in infra.pods)):
             stage.infra.put(obj)
         await stage.start()
