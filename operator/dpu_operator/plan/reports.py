@@ -67,7 +67,7 @@ def waits_for_empty_host(node: Obj) -> bool:
 HOST_REMEDIES = {
     Reason.DEGRADED: "See `dpu-agent status` on that DPU.",
     Reason.AGENT_SILENT: "On that DPU, run `systemctl status dpu-agent.service`, and check its clock.",
-    Reason.BLOCKED: "Allow the step in spec.hostConfig, or do it by hand.",
+    Reason.BLOCKED: "Allow the step with the mode or maxDisruption of spec.hostConfig, or do it by hand.",
     Reason.REBOOT_REQUIRED: "Reboot it when its host can tolerate a network outage.",
     Reason.PROGRESSING: "Its agent is applying the configuration.",
     Reason.STALE_REPORT: "Its agent sends a new report once it runs.",
