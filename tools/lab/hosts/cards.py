@@ -102,11 +102,10 @@ def _rebinds(tenant: Client, host: Object) -> bool:
 
 
 def _record(tenant: Client, host: Object, notes: Object, *, status: str, reason: str) -> None:
-    """Write the annotations and the Ready condition together, which a Node's status subresource allows."""
     others = [each for each in host["status"]["conditions"] if each["type"] != "Ready"]
     ready = {"type": "Ready", "status": status, "reason": reason, "lastTransitionTime": kubelet.now()}
-    patch = {"metadata": {"annotations": notes}, "status": {"conditions": [*others, ready]}}
-    tenant.patch("v1/Node", name_of(host), patch, None, "status")
+    tenant.patch("v1/Node", name_of(host), {"status": {"conditions": [*others, ready]}}, None, "status")
+    tenant.patch("v1/Node", name_of(host), {"metadata": {"annotations": notes}})
 
 
 def _boot_id(node: Object) -> str:
