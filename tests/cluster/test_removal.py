@@ -3,6 +3,7 @@
 import pytest
 
 from dpu_operator.model.objects import FINALIZER
+from dpu_operator.plan.conditions.removing import LEFT_ON_DPUS
 from tests.cluster import health
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import annotations_of, name_of
@@ -70,7 +71,7 @@ def test_removal_waits_for_the_machines(stage):
     stage.wait(waits, "the removal to report what it waits for")
     conditions = stage.conditions()
     assert "3 of 3 machines of pool dpu still run the MachineConfig" in conditions[APPLIED]["message"]
-    assert conditions["Progressing"]["message"] == conditions[APPLIED]["message"]
+    assert conditions["Progressing"]["message"] == f"{conditions[APPLIED]['message']} {LEFT_ON_DPUS}"
     # Everything else stays until the last machine is done.
     assert admin.find("apps/v1/DaemonSet", "ovnkube-node", "tenant-1")
     assert stage.resource()["metadata"]["finalizers"] == [FINALIZER]

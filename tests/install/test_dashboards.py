@@ -50,7 +50,7 @@ def names(kinds, value=0):
     return {(kind,): value for kind in kinds.split()}
 
 
-GOOD = "MachineConfigApplied VersionAligned"
+GOOD = "MachineConfigApplied VersionAligned SystemPodsPlaced"
 NO_LINE = [{("none", "-", "-"): 0}]
 T1, T2, T3, T4, T5 = (f"tenant-{number}/cluster" for number in range(1, 6))
 
