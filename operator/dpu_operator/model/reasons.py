@@ -371,8 +371,8 @@ class Reason(enum.StrEnum):
         "on the DPU, run `systemctl status dpu-agent.service` and `chronyc tracking`")
     PROGRESSING = ("Progressing", Course.TRANSIENT, "an agent is making changes", "wait")
     BLOCKED = ("Blocked", Course.PERSISTENT,
-        "a step would be more disruptive than `spec.hostConfig.maxDisruption` allows",
-        "raise it, or do the step by hand")
+        "a step would be more disruptive than `spec.hostConfig.maxDisruption` allows, or the mode is `ReportOnly`",
+        "change that setting, or do the step by hand")
     REBOOT_REQUIRED = ("RebootRequired", Course.PERSISTENT,
         "a step needs a reboot",
         "reboot the DPU when its host can tolerate an outage")
