@@ -54,6 +54,7 @@ def card(shared_dpu_vm):
 @pytest.fixture
 def vm(card):
     """A reset card, a configuration with offload disabled, no bridge and no running agent."""
+    card.sh("rm -rf /etc/dpu-host-port")
     yield card
     undo = "".join(
         f"cd {KNOBS}/{function}; echo legacy >mode; echo 1 >host_pf; echo '0 1' >fail_sets; "
