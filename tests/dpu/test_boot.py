@@ -298,6 +298,7 @@ def test_hung_eswitch_delays_boot_only_to_timeout(member, request):
 
 def test_dpu_that_leaves_its_pool_keeps_the_host_connected(member):
     vm = member.vm
+    vm.sh(f"podman rmi --ignore {KEPT}", timeout=LONG)
     member.daemon.write(None)
     member.boot()
     assert vm.sh("find /etc /usr/local /var -name '*dpu-agent*' -o -name dpu-network-operator") == ""
