@@ -23,7 +23,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from tests import module_sizes, rbac_audit, run
+from tests import junit, module_sizes, rbac_audit, run
 from tests.run import BY_FILE, CORES, Phase
 from tools.programs import binaries
 
@@ -190,11 +190,9 @@ class History:
         """Add the modules that ran to their end or had a failure."""
         cases = defaultdict(list)
         for case in ET.parse(report).iter("testcase"):
-            # If a module can't be collected, its case has no class, and the module is the name.
-            if dotted := re.match(r".*?\btest_\w+", case.get("classname") or case.get("name", "")):
-                cases[f"{dotted[0].replace('.', '/')}.py"].append(case)
+            cases[junit.module(case)].append(case)
         for module in cases.keys() & self._runs.keys():
-            outcomes = Counter(map(_outcome, cases[module]))
+            outcomes = Counter(map(junit.outcome, cases[module]))
             if "failed" in outcomes or _is_whole_module(cases[module]):
                 self._runs[module].append(outcomes)
         self.file.write_text(json.dumps(self._saved))
@@ -211,13 +209,6 @@ class History:
 def _is_whole_module(cases):
     size = f"properties/property[@name='{module_sizes.PROPERTY}'][@value='{len(cases)}']"
     return all(case.find(size) is not None for case in cases if case.get("classname"))
-
-
-def _outcome(case):
-    if case.find("failure") is not None or case.find("error") is not None:
-        return "failed"
-    skipped = case.find("skipped")
-    return "passed" if skipped is None else f"skipped ({skipped.get('message')})"
 
 
 def _report(files):

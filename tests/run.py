@@ -2,12 +2,11 @@
 
 Tests and phases that are marked `long` run only with LONG_TESTS=1, as in `make test-all`.
 
-With AGAIN=1, as in CI, files with a failed test are run once more. A retry can hide a race, so tests that passed only
-on the second try are listed at the end with their errors. Investigate them.
+With AGAIN=1, as in CI, files with a failed test are run once more, except those of the unit and wire tests. A retry can
+hide a race, so tests that passed only on the second try are listed at the end with their errors. Investigate them.
 """
 
 import argparse
-import json
 import os
 import shlex
 import subprocess
@@ -18,9 +17,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
+import pytest
+
+from tests import junit
 from tools.programs import binaries, processes
 
-CORES = os.cpu_count() or 2
+CORES = len(os.sched_getaffinity(0))
 BY_FILE = "--dist loadfile --no-loadscope-reorder"
 RESULTS = Path(".pytest_cache")
 REPORT = RESULTS / "results.xml"
@@ -39,6 +41,11 @@ class Phase:
     background: tuple[str, ...] = ()
     """Builds that fill the cache for later phases during this one. If one fails, the phase that needs it retries."""
     long: bool = False
+
+    @property
+    def allows_retry(self):
+        """Unit and wire tests control everything that they depend on, so a failure of theirs is never bad luck."""
+        return not any(word.startswith(("tests/unit", "tests/wire")) for word in shlex.split(self.tests))
 
 
 _UNIT = f"-n {CORES + 1} --dist worksteal tests/unit tests/wire"
@@ -129,16 +136,45 @@ def run_phase(phase, *, again, report=REPORT):
     print(f"\n== {phase.name}", flush=True)
     for command in phase.before:
         _call(command)
-    failures = {}
+    unsteady = []
     if phase.tests and (code := _pytest(phase.tests, report)):
-        failures = _failures(report) if again else {}
-        files = sorted({name.partition("::")[0] for name in failures})
-        options = shlex.join(word for word in shlex.split(phase.tests) if not word.startswith("tests/"))
-        if not files or _pytest(f"{options} {' '.join(files)}", report):
+        # Any other exit code means that the run was cut short, so the report does not have all tests.
+        if not (again and phase.allows_retry and code == pytest.ExitCode.TESTS_FAILED):
             raise Failed(code)
+        unsteady = _retry(phase, report)
     for command in phase.after:
         _call(command)
-    return [f"{name}: {why}" for name, why in failures.items()]
+    return unsteady
+
+
+def _retry(phase, report):
+    """Run the files with failed tests again, and return the first errors. Raise Failed unless each of them passes."""
+    failed = [case for case in _cases(report) if junit.error(case)]
+    if not failed or not all(map(_is_failure_of_one_test, failed)):
+        raise Failed(pytest.ExitCode.TESTS_FAILED)
+    files = sorted({junit.module(case) for case in failed})
+    options = [word for word in shlex.split(phase.tests) if word.partition("/")[0] != "tests"]
+    if code := _pytest(shlex.join([*options, *files]), report):
+        raise Failed(code)
+    passed = {junit.identity(case) for case in _cases(report) if junit.outcome(case) == "passed"}
+    if left_out := [_describe(case) for case in failed if junit.identity(case) not in passed]:
+        print("\n".join(["These tests have failed, and did not run in the second try:", *left_out]), flush=True)
+        raise Failed(pytest.ExitCode.TESTS_FAILED)
+    return [_describe(case) for case in failed]
+
+
+def _is_failure_of_one_test(case):
+    """A file that does not import, or a worker that crashes, can keep other tests from running at all."""
+    was_collected = case.get("classname") and junit.module(case)
+    return was_collected and "crashed while running" not in junit.error(case)
+
+
+def _cases(report):
+    return list(ET.parse(report).iter("testcase")) if report.exists() else []
+
+
+def _describe(case):
+    return f"{junit.module(case)}::{case.get('name')}: {junit.error(case)}"
 
 
 @contextmanager
@@ -165,28 +201,14 @@ def _argv(command):
 
 
 def _pytest(args, report):
-    command = [sys.executable, "-m", "pytest", "-q", f"--junitxml={report}", *shlex.split(args)]
+    report.unlink(missing_ok=True)  # if pytest does not start, an earlier report must not stand in
+    command = [sys.executable, "-m", "pytest", "-q", "-rfE", f"--junitxml={report}", *shlex.split(args)]
     with subprocess.Popen(command) as running:
         try:
             return running.wait()
         except KeyboardInterrupt:
             running.wait()  # it has got the signal too, and now stops its clusters and prints the failures so far
             raise
-
-
-def _failures(report):
-    """Return the tests that failed in the last run, each with the first line of its error."""
-    names = json.loads((RESULTS / "v/cache/lastfailed").read_text())
-    messages = {}
-    for case in ET.parse(report).iter("testcase"):
-        for failure in (*case.iter("failure"), *case.iter("error")):
-            messages[f"{case.get('classname')}.{case.get('name')}"] = (failure.get("message") or "").partition("\n")[0]
-    found = {}
-    for name in names:
-        file, _, test = name.partition(".py::")
-        if why := messages.get(f"{file.replace('/', '.')}.{test.replace('::', '.')}"):
-            found[name] = why
-    return found
 
 
 def _processor_seconds():

@@ -31,6 +31,7 @@ def phase(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(run, "PHASES", {"test": (run.Phase("a phase", tests="tests"),)})
     monkeypatch.setattr(sys, "argv", ["run", "test"])
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.delenv("AGAIN", raising=False)
 
 
@@ -56,6 +57,42 @@ def test_second_failure_fails_the_run(monkeypatch):
     monkeypatch.setenv("AGAIN", "1")
     Path("tests/test_flaky.py").write_text("def test_broken():\n    raise ValueError\n")
     assert run.main() == 1
+
+
+BESIDE_A_FLAKY_TEST = {
+    "does not import": "from os import a_name_that_was_removed",
+    "fails without a message": "def test_it(): raise AssertionError('\\n')",
+    "is skipped in the retry": "def test_it(): assert is_retry(); pytest.skip()",
+    "crashes its worker": "def test_it(): is_retry() or os._exit(1)",
+    "ends the run": "def test_it(): is_retry() or pytest.exit('enough')",
+}
+PRELUDE = """
+import os, pathlib, pytest
+
+def is_retry():
+    ran = pathlib.Path("ran").exists()
+    pathlib.Path("ran").touch()
+    return ran
+"""
+
+
+@pytest.mark.usefixtures("phase")
+@pytest.mark.parametrize("fault", BESIDE_A_FLAKY_TEST)
+def test_retry_hides_no_other_failure(fault):
+    Path("tests/test_other.py").write_text(PRELUDE + BESIDE_A_FLAKY_TEST[fault])
+    with pytest.raises(run.Failed):
+        run.run_phase(run.Phase("a phase", tests="-p xdist.plugin -n 1 tests/"), again=True)
+    assert Path("tried").exists()
+
+
+@pytest.mark.usefixtures("phase")
+@pytest.mark.parametrize("folder", ["tests/unit", "tests/wire"])
+def test_unit_and_wire_tests_get_no_second_try(folder):
+    Path(folder).mkdir()
+    Path("tests/test_flaky.py").rename(f"{folder}/test_flaky.py")
+    with pytest.raises(run.Failed):
+        run.run_phase(run.Phase("a phase", tests=folder), again=True)
+    assert Path("tried").exists()
 
 
 @pytest.mark.usefixtures("phase")
