@@ -8,6 +8,11 @@ import sys
 import pytest
 from hypothesis import settings
 
+from tools.programs import workstation
+
+pytest_plugins = ["tests.unavailable"]
+
+os.environ["PATH"] = workstation.search_path()
 # Many containers disable bytecode caching. Every worker and subprocess would then recompile its modules.
 sys.dont_write_bytecode = False
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -35,6 +40,12 @@ def pytest_collection():
     finally:
         gc.freeze()
         gc.enable()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def own_kubectl_cache(tmp_path_factory):
+    """Otherwise kubectl leaves a folder for each test cluster in the user's ~/.kube."""
+    os.environ["KUBECACHEDIR"] = str(tmp_path_factory.mktemp("kubectl-cache"))
 
 
 @pytest.fixture(autouse=True)

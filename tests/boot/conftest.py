@@ -6,7 +6,7 @@ import pytest
 
 from tests.boot.machine import NEEDS, Machine, push
 from tools.images.registry_server import plain_registry
-from tools.programs import debs
+from tools.programs import workstation
 
 Agents = Callable[..., str]
 """Pushes a fake agent, given a name and a shell script, and returns its image reference."""
@@ -20,7 +20,7 @@ def registry(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def agents(registry):
-    debs.installed(NEEDS)
+    workstation.require(NEEDS)
     made = {}
 
     def agent(name, script='echo "$0 $*"', *, shell=True):

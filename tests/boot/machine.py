@@ -5,7 +5,6 @@ It has no running systemd. A `systemctl` stub records its calls and really execu
 
 import io
 import json
-import os
 import platform
 import shlex
 import shutil
@@ -15,7 +14,7 @@ from dataclasses import dataclass
 
 from dpu_operator.observe.systemd_tree import load_tree
 from tools.images.registry_server import OCI_CONFIG, OCI_MANIFEST, sha256
-from tools.programs import debs, processes
+from tools.programs import processes, workstation
 from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
 
@@ -62,8 +61,8 @@ class Machine:
     """One sandbox. `folder` must be on a file system that supports an overlay's upper layer, such as a real disk."""
 
     def __init__(self, folder):
-        assert os.geteuid() == 0, "These tests mount file systems. Run them as root."
-        debs.installed(NEEDS)
+        workstation.require_root("Mounting file systems")
+        workstation.require(NEEDS)
         self.folder = folder
         for name in ("upper", "work", "containers", "root"):
             (folder / name).mkdir()

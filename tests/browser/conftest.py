@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Page, expect, sync_playwright
 
 from dpu_operator.commands.gather.page import page
-from tools.programs import debs
+from tools.programs import workstation
 
 Open = Callable[..., Page]
 """Opens the report for a summary. `place` is the URL fragment; other options go to Playwright's `new_context`."""
@@ -29,7 +29,7 @@ TIMEOUT_MS = 120_000
 @pytest.fixture(scope="module")
 def chromium():
     """One browser per module. Playwright runs an event loop while it is open, which conflicts with asyncio tests."""
-    debs.installed({"chromium": "chromium"})
+    workstation.require({"chromium": "chromium"})
     expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tools.images.archives import key, store
-from tools.programs import debs
+from tools.programs import workstation
 
 AS_A_POD = (
     "--network=none", "--read-only", "--read-only-tmpfs=false", "--cap-drop=all", "--security-opt=no-new-privileges",
@@ -44,7 +44,7 @@ def name(image):
 
 def podman(*args, apart=False):
     """Run podman on the store. With `apart`, it runs in a new network namespace, so that all ports are free."""
-    debs.installed(_PROGRAMS)
+    workstation.require(_PROGRAMS)
     return subprocess.run(
         [*([] if args[0] == "image" else _alone(apart=apart)), "podman", *args],
         env=os.environ | store().environment(), capture_output=True, text=True, check=False, timeout=120,

@@ -13,7 +13,7 @@ import dpu_operator
 from tools.images import archives, contents, debian, recipe
 from tools.images.__main__ import describe
 from tools.images.recipe import AGENT, OPERATOR
-from tools.programs import debs, directories
+from tools.programs import directories, workstation
 
 BOTH = pytest.mark.parametrize("which", [AGENT, OPERATOR], ids=lambda which: which.program)
 OURS = {
@@ -133,7 +133,7 @@ def test_build_is_reproducible():
 @pytest.mark.parametrize("tool", ["buildah", "podman"])
 def test_clean_removes_leftovers_of_killed_build(tool, monkeypatch):
     """Both tools build in buildah's working containers, which a killed build leaves behind."""
-    debs.installed({"buildah": "buildah", tool: tool})
+    workstation.require({"buildah": "buildah", tool: tool})
     monkeypatch.setattr(recipe, "tool", lambda: tool)
     store = archives.store()
     with store.building():

@@ -22,7 +22,7 @@ from tests.install.test_bundle import properties
 from tests.unit.docpages import blocks, page, section
 from tools.images import archives, recipe
 from tools.images.registry_server import Registry, plain_registry
-from tools.programs import binaries, debs, directories, packages
+from tools.programs import binaries, directories, packages, workstation
 
 pytestmark = pytest.mark.long
 
@@ -70,7 +70,7 @@ class Publisher:
 @pytest.fixture(scope="module")
 def publisher(tmp_path_factory):
     """A publisher that has built and pushed all four images."""
-    debs.installed({"buildah": "buildah", "skopeo": "skopeo"})
+    workstation.require({"buildah": "buildah", "skopeo": "skopeo"})
     folder = tmp_path_factory.mktemp("published")
     left = shutil.ignore_patterns(".git", ".venv", "__pycache__", ".*_cache")
     clone = shutil.copytree(directories.REPOSITORY, folder / "clone", ignore=left)
@@ -170,7 +170,7 @@ def test_only_the_signing_key_verifies_the_images(publisher):
     sign, verify = (text for _, text in blocks(page("sign-images.md")))
     # cosign must not reach Sigstore's servers, whatever its defaults are. The registry on loopback needs no proxy.
     offline = "export COSIGN_PASSWORD= HTTPS_PROXY=127.0.0.1:1 HTTP_PROXY=127.0.0.1:1 NO_PROXY= no_proxy= HOME=$PWD"
-    prelude = f"{offline} PATH={packages.own_or_packaged('cosign').parent}:$PATH"
+    prelude = f"{offline} PATH={packages.packaged_or_own('cosign').parent}:$PATH"
     new_key = "rm -f cosign.key cosign.pub; cosign generate-key-pair"
     assert "spdx.dev/Document" in publisher.run(f"{prelude}\n{new_key}\n{sign}\n{verify}")
     with pytest.raises(AssertionError, match="no matching"):

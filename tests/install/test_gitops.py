@@ -76,11 +76,10 @@ def test_health_check_follows_the_conditions(generation, conditions, expected):
     ]
     obj = {"metadata": {"generation": generation}, "status": {"observedGeneration": 1, "conditions": listed}}
     program = f"obj = {as_lua(obj)}\nprint((function()\n{script}\nend)().status)"
-    root = debs.unpacked(["lua5.1"], needs=True)
-    libraries = ":".join(str(each.parent) for each in root.rglob("*.so.*"))
+    lua = debs.files_of("lua5.1", ("lua5.1",))
     done = subprocess.run(
-        [root / "usr/bin/lua5.1", "-"],
-        input=program, env=os.environ | {"LD_LIBRARY_PATH": libraries}, capture_output=True, text=True, check=True,
+        [lua.program("lua5.1"), "-"],
+        input=program, env=os.environ | lua.environment, capture_output=True, text=True, check=True,
     )  # fmt: skip
     assert done.stdout == f"{expected}\n"
 

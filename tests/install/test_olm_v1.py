@@ -28,7 +28,7 @@ from tools.lab.cluster.client import name_of
 from tools.lab.cluster.openshift import wait_established
 from tools.lab.cluster.pki import Authority
 from tools.lab.stage import config
-from tools.programs import binaries, debs
+from tools.programs import binaries, workstation
 
 pytestmark = [
     pytest.mark.long,
@@ -88,7 +88,7 @@ def registry(site, tmp_path):
 
 def publish(files, folder, image):
     """Push a bundle, and a catalog `image` that offers it."""
-    debs.installed({"buildah": "buildah"})
+    workstation.require({"buildah": "buildah"})
     store = archives.store()
 
     def push(target, name):

@@ -14,7 +14,7 @@ def targets(path):
 
 
 def test_workflow_passes_actionlint():
-    assert commands.run(packages.own_or_packaged("actionlint"), WORKFLOW, cwd=ROOT).stdout == ""
+    assert commands.run(packages.packaged_or_own("actionlint"), WORKFLOW, cwd=ROOT).stdout == ""
 
 
 def test_workflow_calls_the_same_targets():

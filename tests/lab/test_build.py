@@ -30,7 +30,7 @@ def fake_go(tmp_path, monkeypatch):
     go.chmod(0o755)
     monkeypatch.setenv("DPU_LAB_CACHE", str(tmp_path / "cache"))
     monkeypatch.setenv("FAKE_PROGRAM", "helm")
-    monkeypatch.setattr(gotoolchain, "go", lambda cache: go)
+    monkeypatch.setattr(gotoolchain, "go", lambda: go)
     monkeypatch.setattr(progress, "TERMINAL_INTERVAL", 0.01)
     monkeypatch.setattr(progress, "LOG_INTERVAL", 0)
     return go
@@ -69,7 +69,7 @@ def test_failed_build_leaves_no_partial_program(fake_go, monkeypatch):
 def test_killed_build_leaves_no_partial_program(fake_go):
     code = (
         "from pathlib import Path; from tools.programs import gobuild, gotoolchain\n"
-        f"gotoolchain.go = lambda cache: Path({str(fake_go)!r})\n"
+        f"gotoolchain.go = lambda: Path({str(fake_go)!r})\n"
         "gobuild.ensure('helm')"
     )
     run = subprocess.Popen([sys.executable, "-c", code], stderr=subprocess.PIPE, cwd=directories.REPOSITORY)

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from tools.programs import binaries, debs, directories, gobuild, packages, progress
+from tools.programs import binaries, debs, directories, gobuild, gotoolchain, packages, progress, workstation
 from tools.programs.errors import LabError
 from tools.programs.progress import Progress
 from tools.programs.waiting import eventually
@@ -19,6 +19,7 @@ class Mirror:
     """A Debian mirror with one package, of etcd."""
 
     def __init__(self, folder):
+        workstation.require({"dpkg-deb": "dpkg"})
         tree = folder / "tree"
         for path, text in {
             "DEBIAN/control": "Package: etcd\nVersion: 1\nArchitecture: all\nMaintainer: none\nDescription: none\n",
@@ -26,9 +27,9 @@ class Mirror:
         }.items():
             (tree / path).parent.mkdir(parents=True)
             (tree / path).write_text(text)
-        self.file = folder / "etcd.deb"
+        self.file = folder / "etcd_3.5.16.deb"
         subprocess.run(["dpkg-deb", "--build", tree, self.file], check=True, capture_output=True)
-        self.package = packages.Package("etcd.deb", hashlib.sha256(self.file.read_bytes()).hexdigest(), ("etcd",))
+        self.package = packages.Package(self.file.name, hashlib.sha256(self.file.read_bytes()).hexdigest(), ("etcd",))
         handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=folder)
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler)
         self.url = f"http://127.0.0.1:{self.server.server_port}"
@@ -77,7 +78,7 @@ def test_package_with_another_hash_is_not_used(mirror, content):
     mirror.file.write_bytes(content)
     assert find("etcd").origin == "built"
     assert f"expected {mirror.package.sha256}" in mirror.builds["etcd"]
-    assert [path.suffix for path in (directories.cache() / "packages").iterdir()] == [".lock"]
+    assert {path.suffix for path in (directories.cache() / "packages").iterdir()} == {".lock"}
 
 
 def test_missing_package_is_the_reason_for_a_build(mirror):
@@ -95,7 +96,24 @@ def test_other_architecture_is_the_reason_for_a_build(mirror, monkeypatch):
 def test_newer_kubernetes_is_built_beside_the_packaged_etcd(mirror, monkeypatch):
     monkeypatch.setenv(binaries.OLDEST_KUBERNETES, binaries.NEWEST)
     assert (find("etcd").origin, find("kube-apiserver").origin) == ("Debian", "built")
-    assert mirror.builds == {"kube-apiserver": "Kubernetes 1.36 is required, and conda-forge has 1.34."}
+    assert mirror.builds == {"kube-apiserver": "kube-apiserver 1.36 is required, and conda-forge has 1.34.3."}
+
+
+def test_newer_kubernetes_does_not_get_the_old_etcd(mirror, monkeypatch):
+    monkeypatch.setenv(binaries.OLDEST_KUBERNETES, binaries.NEWEST)
+    mirror.file.unlink()
+    assert find("etcd").origin == "built"
+    assert "etcd 3.5.13 is required, and conda-forge has 3.4.16." in mirror.builds["etcd"]
+
+
+def test_etcd_is_requested_from_conda_forge_after_debian(mirror):
+    mirror.file.unlink()
+    find("etcd")
+    assert f"{mirror.url}/conda-forge/linux-64/etcd-" in mirror.builds["etcd"]
+
+
+def test_packaged_go_can_build_all_modules():
+    assert packages.providing("go")[0].version >= gotoolchain.wanted()
 
 
 @pytest.mark.parametrize("version", ["newest", "1.99", "1.36.3"])
@@ -105,14 +123,14 @@ def test_unavailable_version_is_rejected(mirror, monkeypatch, version):
         find("kubectl")
 
 
-@pytest.mark.parametrize(("version", "origin"), [("3.4.23", "Debian"), ("3.6.1", "KUBEBUILDER_ASSETS")])
+@pytest.mark.parametrize(("version", "origin"), [("3.3.25", "Debian"), ("3.6.1", "KUBEBUILDER_ASSETS")])
 def test_own_program_is_used_unless_outdated(mirror, tmp_path, monkeypatch, capsys, *, version, origin):
     own = tmp_path / "etcd"
     own.write_text(f"#!/bin/sh\necho 'etcd Version: {version}'\n")
     own.chmod(0o755)
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(tmp_path))
     assert find("etcd").origin == origin
-    assert ("is 3.4.23, and the lab needs 3.5 or newer" in capsys.readouterr().err) == (origin == "Debian")
+    assert ("is 3.3.25, and the lab needs 3.4.13 or newer" in capsys.readouterr().err) == (origin == "Debian")
 
 
 def test_packaged_kubernetes_has_the_stated_version():

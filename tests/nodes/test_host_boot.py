@@ -13,7 +13,7 @@ from tests.wire.test_host_units import rendered
 from tools.lab.cluster.daemon_rules import units_by_name
 from tools.lab.nodes import network, system
 from tools.lab.nodes.node import Node
-from tools.programs import debs
+from tools.programs import workstation
 from tools.programs.waiting import eventually
 
 UNITS = "/etc/systemd/system"
@@ -47,7 +47,7 @@ OPERATING_SYSTEM = {
 
 @pytest.fixture
 def node(tmp_path):
-    debs.installed({"ip": "iproute2"})
+    workstation.require({"ip": "iproute2"})
     system.system()
     with network.isolated():
         made = Node(tmp_path / "host", 2, OPERATING_SYSTEM)

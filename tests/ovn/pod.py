@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from tools.lab import termination
-from tools.programs import processes
+from tools.programs import processes, workstation
 from tools.programs.waiting import eventually
 
 TIMEOUT = 60.0
@@ -52,7 +52,7 @@ class Machine:
     """
 
     def __init__(self, folder, image):
-        assert os.geteuid() == 0, "These tests mount file systems and create namespaces. Run them as root."
+        workstation.require_root("Mounting file systems")
         self.folder = folder
         self.image = image
         self.files = folder / "host"

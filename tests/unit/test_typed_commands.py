@@ -8,7 +8,6 @@ from tests.unit.typed_commands import (
     TRIALS,
     commands,
     filled,
-    is_here,
     refused_by_journalctl,
     refused_by_kernel,
 )
@@ -65,8 +64,6 @@ UNTRIED = {
 @pytest.mark.parametrize("program", exhaustive_except(TRIALS, *(set(TRIALS) - {"kubectl", "oc"})))
 def test_suggested_commands_are_accepted_by_their_program(tmp_path_factory, program):
     """One case for each program, because finding the commands is too slow for collection."""
-    if not is_here("kubectl" if program == "oc" else program) and not program.startswith("dpu-"):
-        pytest.skip(f"this machine has no {program}")
     rejected = {
         f"{file}: {command}": message
         for command, file in commands().items()

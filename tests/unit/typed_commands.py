@@ -18,6 +18,7 @@ from dpu_agent import cli as agent_cli
 from dpu_operator import cli as operator_cli
 from dpu_shared.errors import UserError
 from tests.unit.docpages import ROOT, code_spans
+from tools.programs import binaries, workstation
 
 PRODUCTS = ("operator/dpu_operator", "agent/dpu_agent", "shared/dpu_shared")
 PAGES = (
@@ -125,13 +126,14 @@ def _run(argv, folder, **environment):
 
 def _in_new_namespace(argv, folder, **environment):
     """Run in a network namespace with only a loopback, which is down and has the qdisc of an Open vSwitch port."""
-    own = [] if os.geteuid() == 0 else ["--map-root-user"]
+    workstation.require({"ip": "iproute2", "tc": "iproute2"})
     script = 'tc qdisc add dev lo ingress; exec "$@"'
-    return _run(["unshare", "--net", *own, "sh", "-c", script, "sh", *argv], folder, **environment)
+    return _run([*workstation.unshare("--net"), "sh", "-c", script, "sh", *argv], folder, **environment)
 
 
 def refused_by_journalctl(argv, folder):
     """An empty journal has no boots, so a boot filter would make journalctl exit before it checks the other options."""
+    workstation.require({"journalctl": "systemd"})
     rest = [word for word in argv[1:] if word not in ("-k", "-b")]
     output = _run(["journalctl", "--no-pager", "--directory", str(folder), *rest], folder).stdout
     return output if re.search("fail|invalid|unknown|unrecognized", output, re.IGNORECASE) else ""
@@ -139,6 +141,7 @@ def refused_by_journalctl(argv, folder):
 
 def refused_by_systemctl(argv, folder):
     """In offline mode, systemctl validates its arguments and does nothing."""
+    workstation.require({"systemctl": "systemd"})
     done = _run(argv, folder, SYSTEMD_OFFLINE="1")
     return done.stdout if done.returncode else ""
 
@@ -156,7 +159,7 @@ def refused_by_kubectl(argv, folder):
     if not (folder / "charts").exists():
         (folder / "charts").symlink_to(ROOT / "charts")
     bare = len(argv) < 4 and not any(word.startswith("-") for word in argv)
-    argv = ["kubectl", *argv[1:], *(["--help"] if bare else [])]
+    argv = [binaries.path("kubectl"), *argv[1:], *(["--help"] if bare else [])]
     for tried in (argv, [*argv, "x"]):  # a message may omit the pod's name
         done = _in_new_namespace(tried, folder, KUBECONFIG=str(folder / "config"))
         if not done.returncode or "network is unreachable" in done.stdout:
@@ -196,7 +199,3 @@ TRIALS = {
 """A function that returns a program's error message if it rejects a command, and nothing otherwise."""
 ON_A_DPU = ("devlink", "ethtool", "ovs-vsctl", "ovs-appctl", "ovsdb-client")
 """Programs whose commands are run on the virtual DPU."""
-
-
-def is_here(program):
-    return any((Path(folder) / program).exists() for folder in os.environ["PATH"].split(":"))

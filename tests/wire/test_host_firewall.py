@@ -6,7 +6,7 @@ from importlib import resources
 
 import pytest
 
-from tools.programs import debs
+from tools.programs import workstation
 
 pytestmark = pytest.mark.exhaustive
 
@@ -23,8 +23,8 @@ for source, port in ((0, 22623), (0, 22624), (0, 6443), (22623, 10250)):
 
 
 def test_only_the_machine_config_server_is_blocked():
-    debs.installed({"nft": "nftables", "ip": "iproute2"})
+    workstation.require({"nft": "nftables", "ip": "iproute2"})
     script = 'ip link set lo up && nft -f "$1" && nft -f "$1" && "$2" -c "$3"'  # twice, as after a reload
-    command = ["unshare", "--map-root-user", "--net", "sh", "-c", script, "sh", str(RULES), sys.executable, CLIENT]
+    command = [*workstation.unshare("--net"), "sh", "-c", script, "sh", str(RULES), sys.executable, CLIENT]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.stdout.split() == ["6443", "10250"], done.stderr

@@ -7,6 +7,7 @@ import pytest
 from dpu_operator.hosts.plan.tenant_objects import no_open_vswitch
 from tools.lab.cluster import daemon_rules, mco_rules
 from tools.lab.hosts import workers
+from tools.programs import workstation
 
 OPEN_VSWITCH = ("openvswitch.service", "ovs-vswitchd.service", "ovsdb-server.service")
 
@@ -20,6 +21,7 @@ def rendered(*configs):
 def test_systemd_skips_open_vswitch(unit):
     dropins = daemon_rules.units_by_name(rendered(no_open_vswitch()))[unit]["dropins"]
     (condition,) = [line for each in dropins for line in each["contents"].splitlines() if line.startswith("Condition")]
+    workstation.require({"systemd-analyze": "systemd"})
     done = subprocess.run(["systemd-analyze", "condition", condition], capture_output=True, text=True, check=False)
     assert (done.returncode, "Conditions failed." in done.stdout + done.stderr) == (1, True)
 

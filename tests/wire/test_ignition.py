@@ -3,7 +3,6 @@
 import copy
 import itertools
 import json
-import shutil
 import subprocess
 
 import pytest
@@ -22,7 +21,7 @@ PROGRAM = "ignition-validate"
 @pytest.fixture(scope="module")
 def validate():
     """Return a function that validates a MachineConfig's Ignition config and returns the output ('' if valid)."""
-    program = shutil.which(PROGRAM) or str(debs.unpacked(["ignition"]) / "usr" / "bin" / PROGRAM)
+    program = debs.files_of(PROGRAM, ("ignition",)).program(PROGRAM)
 
     def run_validator(machine_config):
         text = json.dumps(machine_config["spec"]["config"])

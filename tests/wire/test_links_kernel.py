@@ -3,7 +3,6 @@
 import errno
 import functools
 import json
-import os
 import subprocess
 import sys
 from unittest.mock import Mock
@@ -12,6 +11,7 @@ import pytest
 
 from dpu_agent.dpu.netlink.links import KernelLinks, NetworkLink, spread
 from dpu_agent.machine import MachineError
+from tools.programs import workstation
 
 PROGRAM = """
 import ctypes, json, queue, sys, traceback
@@ -186,9 +186,8 @@ def results():
     scenes["without"] = (BLOCKS + WITHOUT_QDISC, "[around(name) for name in ('p0', 'p1', 'p2', 'p3')]")
     scenes["addressed"] = (ADDRESSED, "astuple(links.ip_network())[:2]")
     scenes["watched"] = (WATCHED, "woken.get(timeout=30), watch.close()")
-    own = [] if os.geteuid() == 0 else ["--map-root-user"]
     done = subprocess.run(
-        ["unshare", "--net", *own, sys.executable, "-c", PROGRAM],
+        [*workstation.unshare("--net"), sys.executable, "-c", PROGRAM],
         input=json.dumps(scenes),
         capture_output=True,
         text=True,

@@ -21,6 +21,7 @@ from dpu_agent.report.tenant_api import NotCheckedError, TenantApiWatch
 from tests.wire.conftest import TOKEN
 from tests.wire.server import hang
 from tools.lab.cluster.kubeconfig import Access
+from tools.programs import workstation
 from tools.programs.waiting import until
 
 BEHIND = dt.timedelta(minutes=5)
@@ -64,8 +65,15 @@ async def probe_tenant(root):
 @contextlib.contextmanager
 def encapsulated_kubelet(root, source):
     """Run a process that mounts a volume with the files of `source` in its own mount namespace. Yield its pid."""
-    own = [] if os.geteuid() == 0 else ["--map-root-user"]
-    command = ["unshare", "--mount", *own, sys.executable, "-c", KUBELET, root, source, volume := mount_point(root)]
+    command = [
+        *workstation.unshare("--mount"),
+        sys.executable,
+        "-c",
+        KUBELET,
+        root,
+        source,
+        volume := mount_point(root),
+    ]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout.readline() == "mounted\n"
         assert list(volume.iterdir()) == []

@@ -1,7 +1,6 @@
 """Tests for the agent's use of udev and systemd: whether its rules are in effect, and the commands that it runs."""
 
 import json
-import os
 import stat
 import subprocess
 import sys
@@ -18,7 +17,8 @@ from dpu_agent.dpu.services import Systemd, bridge_builder_unit
 from dpu_agent.dpu.udev import RULES, MachineUdev, is_relevant_event, packaged_rules
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import BridgeBuilder, Rules
-from dpu_agent.paths import Paths
+from dpu_agent.paths import Paths, command_prefix
+from tools.programs import workstation
 
 NAME = "82-dpu-network-operator.rules"
 LATER = "a rule of another release\n"
@@ -154,8 +154,9 @@ def test_only_ovs_vswitchd_is_restarted(machine):
     assert machine.called == ["systemctl restart --job-mode=ignore-dependencies ovs-vswitchd.service"]
 
 
-def test_container_runs_the_machines_own_commands(machine):
-    """Needs root, as the agent does."""
+def test_container_runs_the_machines_own_commands(machine, monkeypatch):
+    as_root = workstation.unshare()  # only root may change the root directory, and the agent is root
+    monkeypatch.setattr("dpu_agent.dpu.commands.command_prefix", lambda root: (*as_root, *command_prefix(root)))
     # The same root under another path, so that the root is still changed.
     Systemd(Commands(Path("/proc/self/root"), path=str(machine.commands))).restart_vswitchd()
     assert machine.called == ["systemctl restart --job-mode=ignore-dependencies ovs-vswitchd.service"]
@@ -259,9 +260,9 @@ print(json.dumps(seen))
 
 def test_database_shows_handled_and_unmanaged_netdevs():
     """libudev reads only the real paths, so this runs with a private /run. The loopback netdev has index 1."""
-    own = [] if os.geteuid() == 0 else ["--map-root-user"]
+    workstation.require({"mount": "mount"})
     script = 'mount -t tmpfs tmpfs /run && exec "$0" -c "$1"'
-    command = ["unshare", "--mount", *own, "sh", "-c", script, sys.executable, DATABASE_PROGRAM]
+    command = [*workstation.unshare("--mount"), "sh", "-c", script, sys.executable, DATABASE_PROGRAM]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout) == {

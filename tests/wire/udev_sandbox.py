@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tools.programs import debs
+from tools.programs import debs, workstation
 
 NET_SETUP_LINK = "80-net-setup-link.rules"
 FUNCTION = "devices/pci0000:00/0000:00:00.0/0000:03:00.0"
@@ -95,19 +95,19 @@ class Sandbox:
         (sys / "class/net" / self.name).symlink_to(f"/sys/{FUNCTION}/net/{self.name}")
 
     def _run_rules(self, action):
+        workstation.require({"mount": "mount"})
         script = ["set -e", "mount --make-rprivate /"]
         script += [f'[ ! -d {folder} ] || mount --bind "$ROOM/empty" {folder}' for folder in _FOLDERS]
         script += ['mount --bind "$ROOM/sys" /sys', 'mount --bind "$ROOM/run" /run']
         script.append('exec "$UDEVADM" test --action="$ACTION" "/sys/class/net/$NETDEV"')
-        own = [] if os.geteuid() == 0 else ["--map-root-user"]
         done = subprocess.run(
-            ["unshare", "--mount", "--net", *own, "sh", "-c", "\n".join(script)],
+            [*workstation.unshare("--mount", "--net"), "sh", "-c", "\n".join(script)],
             env={
                 "PATH": os.environ["PATH"],
-                "LD_LIBRARY_PATH": ":".join(sorted({str(each.parent) for each in udev().rglob("*.so*")})),
+                **udev().environment,
                 "SYSTEMD_DEVICE_VERIFY_SYSFS": "0",
                 "ROOM": str(self.folder),
-                "UDEVADM": str(part("bin/udevadm")),
+                "UDEVADM": udev().program("udevadm"),
                 "ACTION": action,
                 "NETDEV": self.name,
             },
@@ -131,13 +131,12 @@ class Sandbox:
 
 
 def udev():
-    """Return the unpacked udev package of this system's Debian release. Nothing is installed."""
-    return debs.unpacked(["udev"], needs=True)
+    return debs.files_of("udevadm", ("udev",))
 
 
 def part(path):
     """Return a file of the udev package. Newer releases keep it under /usr."""
-    return next(found for found in (udev() / path, udev() / "usr" / path) if found.exists())
+    return next(found for found in (udev().root / path, udev().root / "usr" / path) if found.exists())
 
 
 def _files(folder, **contents):

@@ -53,7 +53,7 @@ def _write_sbom(archive: Path, program: str, target: Path) -> None:
     scan = ("scan", f"oci-archive:{archive}", f"--source-name={program}", f"--source-version={_version()}")
     offline = {"SYFT_CHECK_FOR_APP_UPDATE": "false"}
     artifacts.step(
-        f"writing {target}", [packages.own_or_packaged("syft"), *scan, f"--output=spdx-json={target}"], env=offline
+        f"writing {target}", [packages.packaged_or_own("syft"), *scan, f"--output=spdx-json={target}"], env=offline
     )
 
 

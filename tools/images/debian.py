@@ -3,10 +3,9 @@
 Packages are unpacked, not installed, so the linker cache and the compiled standard library are generated here.
 """
 
-import os
 from pathlib import Path
 
-from tools.programs import artifacts, debs, directories
+from tools.programs import artifacts, debs, directories, workstation
 from tools.virtual_dpu.image.keys import digest
 
 RELEASE = "bookworm"
@@ -43,7 +42,7 @@ def _context(kind: str, stages: dict[str, tuple[str, ...]], hook: str, *options:
     target = directories.cache() / "images" / f"{kind}-{digest(RELEASE, *names, *_LEFT_OUT, hook, *options)}"
 
     def make(folder: Path) -> None:
-        debs.installed({"mmdebstrap": "mmdebstrap"})
+        workstation.require({"mmdebstrap": "mmdebstrap"})
         folder.mkdir()
         lines = [f"FROM scratch AS {name}\nADD {name}.tar /\n" for name in stages]
         (folder / "Containerfile").write_text("".join(lines))
@@ -56,7 +55,7 @@ def _context(kind: str, stages: dict[str, tuple[str, ...]], hook: str, *options:
 
 
 def _unpack(packages: tuple[str, ...], target: Path, *options: str) -> None:
-    sudo = [] if os.geteuid() == 0 else ["sudo"]
+    sudo = workstation.root_prefix("Creating the base image for tests")
     lines = target.with_suffix(".list")
     lines.write_text("".join(source.line() for source in debs.suites(RELEASE)))
     artifacts.step(

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from dpu_shared import __version__
-from tools.programs import debs, directories
+from tools.programs import directories, workstation
 from tools.programs.errors import LabError
 from tools.virtual_dpu.image.keys import tree
 
@@ -53,20 +53,15 @@ OPERATOR = Recipe("dpu-operator", "operator", ("shared", "operator", "systemd", 
 
 
 def tool() -> str:
-    """Return `buildah` or `podman`, which take the same arguments. If neither exists, install Debian's buildah.
+    """Return `buildah` or `podman`, which take the same arguments.
 
     Raises:
-        LabError: neither is installed and this system is not Debian.
+        UnavailableError: neither is installed.
     """
     found = next((name for name in ("buildah", "podman") if shutil.which(name)), None)
     if found:
         return found
-    if not shutil.which("apt-get"):
-        raise LabError(
-            "Neither buildah nor podman is installed.",
-            "Install one with this system's package manager, then try again.",
-        )
-    debs.installed({"buildah": "buildah"})
+    workstation.require({"buildah": "buildah"})
     return "buildah"
 
 

@@ -56,6 +56,7 @@ class Steps:
         variables = {
             "PATH": os.pathsep.join([*programs, os.environ["PATH"]]),
             "KUBECONFIG": str(lab.infra.admin_kubeconfig),
+            "KUBECACHEDIR": str(lab.folder / "kubectl-cache"),
         }
         with self.waiting("running the command"):
             done = subprocess.run(

@@ -22,9 +22,10 @@ OLDEST_KUBERNETES = "DPU_LAB_KUBERNETES"
 NEWEST = gobuild.KUBERNETES.removeprefix("v").rpartition(".")[0]
 """The version of Kubernetes that is built from source."""
 
-# etcd before 3.5 lacks on-demand progress notifications, so the API server's watch cache goes stale. Kubernetes before
-# 1.30 lacks v1 admission policies.
-_MINIMUM = {"etcd": "3.5", "helm": "3.17"} | dict.fromkeys(_KUBERNETES, "1.30")
+# etcd before 3.4.13 lacks options that the lab uses. Kubernetes before 1.30 lacks v1 admission policies.
+_MINIMUM = {"etcd": "3.4.13", "helm": "3.17"} | dict.fromkeys(_KUBERNETES, "1.30")
+ETCD_WITH_PROGRESS_REQUESTS = (3, 5, 13)
+"""From this version on, the API server serves consistent and streamed lists from its cache, as real clusters do."""
 _VERSION_ARGS = {"kubectl": ["version", "--client"], "helm": ["version"]}
 
 
@@ -53,6 +54,8 @@ def require_newest_kubernetes() -> None:
 
 
 def _minimum(name: str) -> tuple[int, ...]:
+    if name == "etcd" and _minimum("kube-apiserver") > packages.KUBERNETES:
+        return ETCD_WITH_PROGRESS_REQUESTS
     chosen = os.environ.get(OLDEST_KUBERNETES) if name in _KUBERNETES else None
     if chosen and not (re.fullmatch(r"1\.\d+", chosen) and _numbers(chosen) <= _numbers(NEWEST)):
         raise LabError(f"{OLDEST_KUBERNETES} is {chosen!r}.", f"Set it to a version up to {NEWEST}, or unset it.")
@@ -64,15 +67,18 @@ def _find(name: str, minimum: tuple[int, ...]) -> Binary:
     # Programs without a minimum version are never taken from PATH, because a name such as `catalog` could be anything.
     if minimum and (own := _own(name, minimum)):
         return own
-    reason = ""
-    if name in _KUBERNETES and minimum > packages.KUBERNETES:
-        reason = f"Kubernetes {_dotted(minimum)} is required, and conda-forge has {_dotted(packages.KUBERNETES)}."
-    elif package := packages.providing(name):
+    reasons = []
+    for package in packages.providing(name):
+        if package.version < minimum:
+            reasons.append(
+                f"{name} {_dotted(minimum)} is required, and {package.origin} has {_dotted(package.version)}."
+            )
+            continue
         try:
-            return Binary(name, packages.program(name), package.origin)
+            return Binary(name, packages.program(name, package), package.origin)
         except LabError as error:
-            reason = f"Its package cannot be used: {error}"
-    return Binary(name, gobuild.ensure(name, reason), "built")
+            reasons.append(f"The package from {package.origin} cannot be used: {error.problem}")
+    return Binary(name, gobuild.ensure(name, " ".join(reasons)), "built")
 
 
 def _own(name: str, minimum: tuple[int, ...]) -> Binary | None:

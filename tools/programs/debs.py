@@ -9,17 +9,19 @@ import json
 import os
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
-from tools.programs import artifacts, directories
-from tools.programs.errors import LabError
+from tools.programs import artifacts, directories, workstation
+from tools.programs.errors import UnavailableError
 
 MANIFEST = ".packages.json"
 """A file in each unpacked directory that lists the packages' file names, which include their versions."""
 
 _KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
+_SETTINGS = Path(__file__).with_name("apt.conf")
 _FORMAT = "$(ORIGIN)|$(CREATED_BY)|$(REPO_URI)|$(CODENAME)|$(LABEL)"
 
 
@@ -53,45 +55,61 @@ def names(folder: Path) -> list[str]:
     return found
 
 
-def installed(programs: dict[str, str]) -> None:
-    """Install the packages for any missing programs or files. Only this function installs anything on the system.
+@dataclass(frozen=True)
+class Files:
+    """Where a package's files are, and the environment that its programs need."""
 
-    `programs` maps a program name or an absolute glob pattern to its package.
+    root: Path
+    search_path: str
+    environment: Mapping[str, str]
+
+    def program(self, name: str) -> str:
+        """Return the path of one of the package's programs."""
+        return shutil.which(name, path=self.search_path) or name
+
+
+@cache
+def files_of(program: str, packages: tuple[str, ...]) -> Files:
+    """Return the files that come with a program: the installed ones, or else those of the unpacked packages.
+
+    Raises:
+        UnavailableError: this system has no Debian mirror, so the first package has to be installed.
     """
-    if all(_present(name) for name in programs):
-        return
-    with artifacts.locked(directories.cache() / "apt", "packages are being installed"):
-        _install(sorted({package for name, package in programs.items() if not _present(name)}))
+    if workstation.find(program) or not _sources():
+        workstation.require({program: packages[0]})
+        return Files(Path("/"), workstation.search_path(), {})
+    root = unpacked(packages, needs=True)
+    folders = [str(root / folder) for folder in ("usr/sbin", "usr/bin", "bin")]
+    libraries = sorted({str(path.parent) for path in root.rglob("*.so*")})
+    return Files(root, ":".join(folders), {"LD_LIBRARY_PATH": ":".join(libraries)})
 
 
-def _install(missing: Sequence[str]) -> None:
-    if not missing:
-        return  # another process has just installed them
-    sudo = [] if os.geteuid() == 0 else ["sudo"]
-    environment = {"DEBIAN_FRONTEND": "noninteractive"}
-    try:
-        artifacts.step("apt-get update", [*sudo, "apt-get", "update", "-qq"], env=environment)
-        artifacts.step(
-            f"installing {' '.join(missing)}",
-            [*sudo, "apt-get", "install", "-y", "-qq", "--no-install-recommends", *missing],
-            env=environment,
-        )
-    except LabError as error:
-        raise LabError(error.problem, f"Install these packages, then try again: {' '.join(missing)}.") from error
+def bootstrap(release: str, packages: Sequence[str], target: Path, *options: str) -> None:
+    """Create a Debian system with the essential packages and these. `options` are for mmdebstrap."""
+    lines = [source.line() for source in suites(release)]
+    as_root = workstation.root_prefix("Creating a Debian system")
+    workstation.require({"mmdebstrap": "mmdebstrap"})
+    artifacts.step(
+        f"installing Debian with {packages[0]}",
+        [
+            # Use a private mount namespace, or the bind mounts of /sys and /dev would survive a killed build.
+            *as_root, "unshare", "--mount", "mmdebstrap", "--quiet", "--variant=essential", "--mode=root",
+            f"--include={','.join(packages)}", "--dpkgopt=force-unsafe-io", '--aptopt=Acquire::Languages "none"',
+            *(f"--dpkgopt=path-exclude=/usr/share/{unused}/*" for unused in ("doc", "locale", "man")),
+            *options, release, target, *lines,
+        ],
+    )  # fmt: skip
 
 
 def sources() -> list[Source]:
-    """Return the Debian suites that this system's apt uses."""
+    """Return the Debian suites that this system's apt uses.
+
+    Raises:
+        UnavailableError: there are none.
+    """
     found = _sources()
     if not found:
-        # A new machine or container has no package lists yet, and apt reports no targets without them.
-        sudo = [] if os.geteuid() == 0 else ["sudo"]
-        artifacts.step("apt-get update", [*sudo, "apt-get", "update", "-qq"])
-        found = _sources()
-    if not found:
-        raise LabError(
-            "apt on this machine does not use a Debian mirror.", "Use a Debian machine or container (12 or newer)."
-        )
+        raise UnavailableError("This system has no apt with a Debian mirror.", "use Debian 12 or newer")
     return found
 
 
@@ -139,24 +157,27 @@ class View:
         lines = [source.line() for source in sources()]
         if self.suite is not None:
             lines = [Source(self.mirror(), self.suite, "Debian").line()]
-        for part in ("lists/partial", "cache/archives/partial"):
-            (self.folder / part).mkdir(parents=True, exist_ok=True)
+        self.folder.mkdir(parents=True, exist_ok=True)
         (self.folder / "view.list").write_text("".join(lines))
         self.apt(f"reading the package lists of {self.suite or 'this system'}", "update", "-q")
 
     def _options(self) -> list[str]:
-        options = {
-            "Dir::Etc::sourcelist": self.folder / "view.list",
-            "Dir::Etc::sourceparts": "-",
-            "Dir::State::lists": self.folder / "lists",
-            "Dir::Cache": self.folder / "cache",
-            "APT::Sandbox::User": "root" if os.geteuid() == 0 else "",
-            "APT::Update::Post-Invoke-Success": "",
-            "Debug::NoLocking": "1",
-            "Acquire::Languages": "none",
-            "Acquire::Retries": "3",
-        }
-        return [f"-o{name}={value}" for name, value in options.items() if value != ""]
+        own_sources = [f"-oDir::Etc::sourcelist={self.folder / 'view.list'}", "-oDir::Etc::sourceparts=-"]
+        return [*_private_state(self.folder), *own_sources]
+
+
+def _private_state(folder: Path) -> list[str]:
+    """Prepare a folder for apt's package lists and archives, and return the options that make apt write only there."""
+    for part in ("lists/partial", "cache/archives/partial"):
+        (folder / part).mkdir(parents=True, exist_ok=True)
+    options = [
+        f"--config-file={_SETTINGS}",
+        f"-oDir::State::lists={folder / 'lists'}",
+        f"-oDir::Cache={folder / 'cache'}",
+    ]
+    if os.geteuid() == 0:
+        options.append("-oAPT::Sandbox::User=root")
+    return options
 
 
 def _unpack(view: View, packages: list[str], folder: Path, *, needs: bool) -> None:
@@ -181,15 +202,12 @@ def _unpack(view: View, packages: list[str], folder: Path, *, needs: bool) -> No
         shutil.rmtree(fetched, ignore_errors=True)
 
 
+@cache
 def _sources() -> list[Source]:
-    try:
-        result = subprocess.run(
-            ["apt-get", "indextargets", "--format", _FORMAT], capture_output=True, text=True, check=False, timeout=60
-        ).stdout
-    except FileNotFoundError as error:
-        raise LabError("apt-get is not installed.", "Use a Debian machine or container (12 or newer).") from error
+    if shutil.which("apt-get") is None:
+        return []
     found = []
-    for line in result.splitlines():
+    for line in _index_targets() or _index_targets_of_private_lists():
         origin, created_by, mirror, codename, label = line.split("|")
         source = Source(mirror, codename, label)
         if origin == "Debian" and created_by == "Packages" and source not in found:
@@ -197,7 +215,18 @@ def _sources() -> list[Source]:
     return found
 
 
-def _present(name: str) -> bool:
-    if name.startswith("/"):
-        return any(Path("/").glob(name.removeprefix("/")))
-    return shutil.which(name, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin") is not None
+def _index_targets(*options: str) -> list[str]:
+    command = ["apt-get", "indextargets", *options, "--format", _FORMAT]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
+
+
+def _index_targets_of_private_lists() -> list[str]:
+    """A new machine or container has no package lists yet, and apt reports no targets without them."""
+    folder = directories.debs() / "system-lists"
+    what = "reading the package lists of this system"
+    with artifacts.locked(folder, what):
+        options = _private_state(folder)
+        if not _index_targets(*options):
+            # One source that fails, such as a vendor's, says nothing about the others.
+            artifacts.step(what, ["apt-get", *options, "update", "-q"], accept=lambda _: True)
+        return _index_targets(*options)

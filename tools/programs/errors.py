@@ -1,4 +1,6 @@
-"""The error type of the tools. Each error states a problem and a remedy."""
+"""The error types of the tools. Each error states a problem and a remedy."""
+
+from collections.abc import Sequence
 
 
 class LabError(Exception):
@@ -8,3 +10,18 @@ class LabError(Exception):
         super().__init__(f"{problem} {remedy}".strip())
         self.problem = problem
         self.remedy = remedy
+
+
+class UnavailableError(LabError):
+    """This system lacks a program or a privilege that the tools cannot get by themselves.
+
+    Args:
+        problem: what is missing.
+        advice: the remedy as a clause, so that a summary can join several.
+        packages: the Debian packages that provide what is missing, if there are any.
+    """
+
+    def __init__(self, problem: str, advice: str, packages: Sequence[str] = ()) -> None:
+        super().__init__(problem, f"To continue, {advice}.")
+        self.advice = advice
+        self.packages = packages

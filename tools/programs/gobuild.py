@@ -84,19 +84,6 @@ MODULES = {
 }
 
 
-def environment() -> dict[str, str]:
-    """Return Go's environment, with its caches inside ours so that cold builds are repeatable and survive a clone."""
-    return dict.fromkeys(("GOOS", "GOARCH", "GOMAXPROCS"), "") | {
-        "GOGC": "400",  # the compiler is short-lived, so collect less often
-        "GOMODCACHE": str(directories.cache() / "gomod"),
-        "GOCACHE": str(directories.cache() / "gobuild"),
-        "GOTOOLCHAIN": "local",
-        "GOFLAGS": "-modcacherw",
-        "GOWORK": "off",
-        "CGO_ENABLED": "0",
-    }
-
-
 def key(module: str, go: Path) -> str:
     """Return a module's cache key: a hash of its files, the build options and the Go version."""
     digest = hashlib.sha256(f"{MODULES[module]} {_COMPILER}".encode())
@@ -109,7 +96,7 @@ def key(module: str, go: Path) -> str:
 def ensure(name: str, reason: str = "") -> Path:
     """Return the path of a program. If it is not cached, print the reason and build its module."""
     module = next(module for module, made in MODULES.items() if name in made.programs)
-    go = gotoolchain.go(directories.cache())
+    go = gotoolchain.go()
 
     def build(target: Path) -> None:
         progress.clear()
@@ -126,7 +113,7 @@ def module_folder(module: str, path: str) -> Path:
     sources, what = directories.MODULES / module, f"downloading {path}"
 
     def download(link: Path) -> None:
-        listed = _go(what, gotoolchain.go(directories.cache()), "mod", "download", "-json", path, sources=sources)
+        listed = _go(what, gotoolchain.go(), "mod", "download", "-json", path, sources=sources)
         link.symlink_to(re.findall(r'"Dir": "(.*)"', listed)[0])
 
     digest = hashlib.sha256(path.encode() + (sources / "go.mod").read_bytes()).hexdigest()
@@ -168,6 +155,6 @@ def _source_sizes(listed: str) -> dict[str, int]:
 
 def _go(what: str, go: Path, *arguments: str, sources: Path, share: Callable[[str], float] | None = None) -> str:
     try:
-        return artifacts.step(what, ["nice", go, *arguments], cwd=sources, env=environment(), share=share)
+        return artifacts.step(what, ["nice", go, *arguments], cwd=sources, env=gotoolchain.environment(), share=share)
     except LabError as error:
         raise LabError(error.problem, "If a download failed, check GOPROXY. Then try again.") from error

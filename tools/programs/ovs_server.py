@@ -1,6 +1,6 @@
 """A private ovsdb-server and a userspace ovs-vswitchd for tests, with fault injection.
 
-All sockets, the database and the PID files are in one directory. The system's programs are used if they are new enough;
+All sockets, the database and the PID files are in one directory. The system's programs are used if they are installed;
 otherwise Debian's packages are unpacked into the cache.
 """
 
@@ -8,7 +8,6 @@ import contextlib
 import functools
 import json
 import os
-import re
 import shutil
 import signal
 import socket
@@ -24,9 +23,7 @@ from tools.programs.waiting import eventually
 
 TIMEOUT = 60.0
 """Timeout for commands, in seconds."""
-OLDEST = (2, 17)
 PACKAGES = ("openvswitch-switch", "openvswitch-common")
-_SBIN = ":/usr/local/sbin:/usr/sbin:/sbin"
 
 
 @dataclass(frozen=True)
@@ -45,30 +42,12 @@ class Programs:
 
 @functools.cache
 def programs() -> Programs:
-    """Return the system's programs if usable, otherwise those in the cache."""
-    return _system() or _unpacked()
-
-
-def _system() -> Programs | None:
-    folders = os.environ.get("PATH", "") + _SBIN
-    server = shutil.which("ovsdb-server", path=folders)
-    schema = Path("/usr/share/openvswitch/vswitch.ovsschema")
-    if server is None or not schema.exists() or shutil.which("ovs-vswitchd", path=folders) is None:
-        return None
-    output = subprocess.run([server, "--version"], capture_output=True, text=True, check=False).stdout
-    version = re.search(r"(\d+)\.(\d+)", output)
-    if version is None or (int(version[1]), int(version[2])) < OLDEST:
-        return None
-    return Programs(folders, schema, {})
-
-
-def _unpacked() -> Programs:
-    root = debs.unpacked(PACKAGES, needs=True)
-    libraries = sorted({str(path.parent) for path in root.rglob("*.so*")})
+    """Return the system's programs if they are installed, otherwise those in the cache."""
+    found = debs.files_of("ovs-vswitchd", PACKAGES)
     return Programs(
-        folders=":".join(str(root / folder) for folder in ("usr/sbin", "usr/bin", "usr/lib/openvswitch-switch")),
-        schema=root / "usr" / "share" / "openvswitch" / "vswitch.ovsschema",
-        environment={"LD_LIBRARY_PATH": ":".join(libraries)},
+        folders=f"{found.search_path}:{found.root / 'usr/lib/openvswitch-switch'}",
+        schema=found.root / "usr/share/openvswitch/vswitch.ovsschema",
+        environment=found.environment,
     )
 
 

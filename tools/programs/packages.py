@@ -7,13 +7,14 @@ import hashlib
 import http.client
 import os
 import platform
+import re
 import shutil
 import urllib.request
 from dataclasses import dataclass
 from pathlib import Path
 
 from tools.programs import artifacts, debs, directories
-from tools.programs.errors import LabError
+from tools.programs.errors import LabError, UnavailableError
 from tools.programs.progress import Progress
 
 KUBERNETES = (1, 34)
@@ -27,10 +28,16 @@ class Package:
     path: str
     sha256: str
     programs: tuple[str, ...]
+    tree: str = ""
+    """A folder of the archive that is kept whole, because the programs in its `bin` need the other files."""
 
     @property
     def file(self) -> str:
         return Path(self.path).name
+
+    @property
+    def version(self) -> tuple[int, ...]:
+        return tuple(map(int, re.findall(r"[-_](\d+)\.(\d+)\.(\d+)", self.file)[0]))
 
     @property
     def origin(self) -> str:
@@ -39,10 +46,25 @@ class Package:
 
 PACKAGES = (
     Package(
-        # conda-forge's etcd is 3.4, which is too old for the API server's watch cache.
         "pool/main/e/etcd/etcd-server_3.5.16-4_amd64.deb",
         "0875921bb0d023f2af9b8e15cdfbe417a03e65731345fb832c40f9c2dd72967b",
         ("etcd",),
+    ),
+    Package(
+        "linux-64/etcd-3.4.16-ha8f183a_0.tar.bz2",
+        "0ecaf7feef2caa0eb0d9f7fb5054c40a54d269167020ec870f8697617361e8a4",
+        ("etcd",),
+    ),
+    Package(
+        "linux-64/go-1.26.3-h1a1113d_0.conda",
+        "79ca91d63d14f0eb151a6e3e199b880e277e8485083f7001321b6c3178f877da",
+        ("go",),
+        tree="go",
+    ),
+    Package(
+        "linux-64/shellcheck-0.11.0-ha770c72_1.conda",
+        "09335c4ce927c3c47ffbe4f13c18b21cc0bf7b661dba8f7caba699f9e9f26bf3",
+        ("shellcheck",),
     ),
     Package(
         "linux-64/kubernetes-server-1.34.3-h6950dcc_0.conda",
@@ -70,29 +92,36 @@ PACKAGES = (
         ("actionlint",),
     ),
 )
+"""If several packages have the same program, the newest comes first."""
 
 
-def providing(name: str) -> Package | None:
-    """Return the package that has a program, if there is one."""
-    return next((package for package in PACKAGES if name in package.programs), None)
+def providing(name: str) -> list[Package]:
+    """Return the packages that have a program."""
+    return [package for package in PACKAGES if name in package.programs]
 
 
-def program(name: str) -> Path:
-    """Return the path of a packaged program, and download it if necessary.
+def program(name: str, package: Package | None = None) -> Path:
+    """Return the path of a program from a package, by default its first one. Download it if necessary.
 
     Raises:
         LabError: the package is not for this machine, cannot be downloaded, or has another hash.
     """
-    package = providing(name)
-    if package is None or platform.machine() != "x86_64":
-        raise LabError(f"The lab knows no package of {name} for {platform.machine()}.", f"Put {name} in PATH.")
-    target = directories.cache() / "packages" / f"{package.programs[0]}-{package.sha256[:16]}"
-    return artifacts.build_once(target, f"downloading {package.file}", lambda new: _install(package, new)) / name
+    if platform.machine() != "x86_64":
+        raise UnavailableError(f"The lab knows no package of {name} for {platform.machine()}.", f"put {name} in PATH")
+    chosen = package or providing(name)[0]
+    target = directories.cache() / "packages" / f"{chosen.programs[0]}-{chosen.sha256[:16]}"
+    artifacts.build_once(target, f"downloading {chosen.file}", lambda new: _install(chosen, new))
+    return target / "bin" / name if chosen.tree else target / name
 
 
-def own_or_packaged(name: str) -> Path:
-    """Return the path of a program in PATH, or else that of the packaged one."""
-    return Path(shutil.which(name) or program(name))
+def packaged_or_own(name: str) -> Path:
+    """Return the path of a program at its pinned version or, if that cannot be downloaded, of the one in PATH."""
+    try:
+        return program(name)
+    except LabError:
+        if own := shutil.which(name):
+            return Path(own)
+        raise
 
 
 def _install(package: Package, target: Path) -> None:
@@ -103,6 +132,9 @@ def _install(package: Package, target: Path) -> None:
         archive, contents = scratch / package.file, scratch / "contents"
         _download(package, archive)
         _unpack(package, archive, contents)
+        if package.tree:
+            (contents / package.tree).rename(target)
+            return
         target.mkdir()
         for name in package.programs:
             next(contents.glob(f"**/bin/{name}")).rename(target / name)

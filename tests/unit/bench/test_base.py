@@ -10,7 +10,7 @@ import pytest
 
 from tools.bench import run
 from tools.bench.__main__ import main
-from tools.programs import directories
+from tools.programs import directories, workstation
 
 pytestmark = pytest.mark.exhaustive
 
@@ -48,6 +48,7 @@ sys.exit(bool(broken))
 @pytest.fixture
 def order(tmp_path, monkeypatch):
     """Return what was measured, line by line. Each part yields 1 on branch `older`, 2 at HEAD and 3 in the checkout."""
+    workstation.require({"git": "git"})
     repository, order = tmp_path / "repository", tmp_path / "order"
     (repository / "tools").mkdir(parents=True)
     order.touch()

@@ -66,6 +66,17 @@ class Ports:
         return cls(*(free_port() for _ in range(7)))
 
 
+def _etcd_feature_gates() -> list[str]:
+    """Return the API server's options for an etcd that cannot report its progress on request.
+
+    The API server detects such an etcd, and then reads consistent lists from it instead of from its cache. But it still
+    accepts streamed lists, only to fail them: see `Watch` in k8s.io/apiserver, pkg/storage/cacher/cacher.go.
+    """
+    if binaries.version("etcd", binaries.path("etcd")) >= binaries.ETCD_WITH_PROGRESS_REQUESTS:
+        return []
+    return ["--feature-gates=WatchList=false"]
+
+
 class ControlPlane:
     """Starts and stops a cluster's processes. All of its state is in one directory."""
 
@@ -180,6 +191,7 @@ class ControlPlane:
             "--audit-log-maxsize=100000",
             # Close watches on shutdown; otherwise a restart waits for them.
             "--shutdown-watch-termination-grace-period=300ms", "--profiling=false",
+            *_etcd_feature_gates(),
         ])  # fmt: skip
 
     def _reach(self) -> list[str]:
@@ -228,6 +240,7 @@ class ControlPlane:
                 f"--cert-dir={made}",
                 "--use-service-account-credentials=true",
                 f"--controllers={controllers}",
+                f"--flex-volume-plugin-dir={self.folder / 'volume-plugins'}",  # it creates this, by default in /usr
                 # Simulated kubelets send no heartbeats.
                 *([] if self.node_network_address else ["--node-monitor-grace-period=8760h"]),
                 f"--service-account-private-key-file={made / 'accounts.key'}",

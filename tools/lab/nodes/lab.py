@@ -12,7 +12,7 @@ from tools.lab.cluster.controlplane import ControlPlane
 from tools.lab.lab import Lab
 from tools.lab.nodes import cgroups, join, network, system
 from tools.lab.nodes.node import Node
-from tools.programs import binaries, debs
+from tools.programs import binaries, workstation
 from tools.programs.waiting import eventually
 
 _TENANT_CONTROLLERS = (
@@ -30,7 +30,7 @@ def prepare() -> None:
     cgroups.parents()
     binaries.find((*binaries.NEEDED, "pause"))
     openshift.download()
-    debs.installed({"ip": "iproute2"})
+    workstation.require({"ip": "iproute2"})
     program()
 
 

@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 
-from tools.programs import artifacts, binaries, debs, directories
-from tools.programs.errors import LabError
+from tools.programs import artifacts, binaries, debs, directories, workstation
 from tools.virtual_dpu.image.keys import digest, of_files, tree
 
 ROOT_USER, USERS = 1_000_000, 65536
@@ -29,8 +28,7 @@ _MASKED = (
 @cache
 def system() -> Path:
     """Return the root directory of a node, building it if it is missing. Its files belong to the node's users."""
-    if os.geteuid() != 0:
-        raise LabError("Real nodes need root, to create their namespaces and cgroups.", "Run this as root.")
+    workstation.require_root("Creating the namespaces and cgroups of real nodes")
     packages, kubelet = debian(PACKAGES), Path(binaries.path("kubelet")).resolve()
     key = digest(packages.name, str(kubelet), of_files([Path(__file__), *tree(FILES)], FILES.parent))
     target = _cache() / f"system-{key}"
@@ -57,20 +55,7 @@ def _cache() -> Path:
 
 
 def _install(packages: Sequence[str], target: Path) -> None:
-    debs.installed({"mmdebstrap": "mmdebstrap"})
-    sources = target.with_suffix(".list")
-    sources.write_text("".join(source.line() for source in debs.suites(RELEASE)))
-    artifacts.step(
-        f"installing Debian with {packages[0]}",
-        [
-            # Use a private mount namespace, or the bind mounts of /sys and /dev would survive a killed build.
-            "unshare", "--mount", "mmdebstrap", "--quiet", "--variant=essential", "--mode=root", "--format=tar",
-            "--skip=output/dev", f"--include={','.join(packages)}", "--dpkgopt=force-unsafe-io",
-            *(f"--dpkgopt=path-exclude=/usr/share/{unused}/*" for unused in ("doc", "locale", "man")),
-            '--aptopt=Acquire::Languages "none"', RELEASE, target, sources,
-        ],
-    )  # fmt: skip
-    sources.unlink()
+    debs.bootstrap(RELEASE, packages, target, "--format=tar", "--skip=output/dev")
 
 
 def _assemble(packages: Path, kubelet: Path, root: Path) -> None:

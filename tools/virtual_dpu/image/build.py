@@ -254,7 +254,7 @@ def _settle(agent: GuestAgent) -> None:
 
 @cache
 def _needs() -> None:
-    needs.install()
+    needs.require()
 
 
 @cache

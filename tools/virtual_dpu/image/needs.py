@@ -1,6 +1,6 @@
-"""The packages needed to build the virtual DPU. Installing them is the build's only change to the system."""
+"""The packages needed to build the virtual DPU."""
 
-from tools.programs import debs
+from tools.programs import debs, workstation
 
 PROGRAMS = {
     "qemu-system-x86_64": "qemu-system-x86",
@@ -17,6 +17,7 @@ PROGRAMS = {
 }
 
 
-def install() -> None:
-    """Install any missing packages with apt."""
-    debs.installed(PROGRAMS)
+def require() -> None:
+    """Make sure that this system can build the virtual DPU."""
+    debs.sources()  # first, because no package helps on a system without a Debian mirror
+    workstation.require(PROGRAMS)

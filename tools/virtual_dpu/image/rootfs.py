@@ -5,7 +5,7 @@ import shlex
 import shutil
 from pathlib import Path
 
-from tools.programs import artifacts, debs
+from tools.programs import artifacts, debs, workstation
 from tools.virtual_dpu import paths
 from tools.virtual_dpu.image import guestkernel
 from tools.virtual_dpu.image.kernel import Kernel
@@ -37,25 +37,13 @@ def image(kernel: Kernel) -> Path:
 
 def _make(kernel: Kernel, target: Path) -> None:
     modules = guestkernel.modules(kernel)
-    sudo = [] if os.geteuid() == 0 else ["sudo"]
+    sudo = workstation.root_prefix("Creating the guest's root disk")
     root = target.with_name(f"{target.name}.root")
-    lines = target.with_name(f"{target.name}.list")
-    lines.write_text("".join(source.line() for source in debs.suites(RELEASE)))
     hook = f'{shlex.quote(str(paths.CUSTOMIZE))} "$1" {shlex.quote(str(paths.GUEST))} {shlex.quote(str(modules))}'
     if root.exists():  # left by a killed build
         artifacts.step("clearing up", [*sudo, "rm", "-rf", "--one-file-system", root])
     try:
-        artifacts.step(
-            "installing the guest's packages into a folder",
-            [
-                # Use a private mount namespace, or the bind mounts of /sys and /dev would survive a killed build.
-                *sudo, "unshare", "--mount", "mmdebstrap", "--quiet", "--variant=essential", "--mode=root",
-                "--format=directory",
-                f"--include={','.join(PACKAGES)}", "--dpkgopt=path-exclude=/usr/share/doc/*",
-                "--dpkgopt=path-exclude=/usr/share/man/*",
-                '--aptopt=Acquire::Languages "none"', f"--customize-hook={hook}", RELEASE, root, lines,
-            ],
-        )  # fmt: skip
+        debs.bootstrap(RELEASE, PACKAGES, root, "--format=directory", f"--customize-hook={hook}")
         mke2fs = shutil.which("mke2fs") or "/sbin/mke2fs"
         # Keep the journal, because tests simulate power loss.
         artifacts.step(
@@ -79,6 +67,6 @@ def _make(kernel: Kernel, target: Path) -> None:
             ],
         )
         if sudo:
-            artifacts.step("making it yours", ["sudo", "chown", f"{os.getuid()}:{os.getgid()}", target])
+            artifacts.step("making it yours", [*sudo, "chown", f"{os.getuid()}:{os.getgid()}", target])
     finally:
-        artifacts.step("clearing up", [*sudo, "rm", "-rf", "--one-file-system", root, lines])
+        artifacts.step("clearing up", [*sudo, "rm", "-rf", "--one-file-system", root])

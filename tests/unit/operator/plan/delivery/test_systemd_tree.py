@@ -1,7 +1,6 @@
 """Checks the DPU's files with systemd's own verifier and with shellcheck. `tests/boot` runs them."""
 
 import re
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -9,6 +8,7 @@ import pytest
 
 from dpu_operator.observe.systemd_tree import OURS
 from dpu_shared import host_config
+from tools.programs import packages, workstation
 
 UNITS = OURS / "etc" / "systemd" / "system"
 REMOVAL = OURS / "usr" / "local" / "share" / "dpu-network-operator" / "dpu-agent-removal.service"
@@ -22,7 +22,7 @@ def run(*argv):
 
 def verify(unit, folder):
     """Return the output of `systemd-analyze verify` for a unit, with stubs for the DPU's commands."""
-    assert shutil.which("systemd-analyze"), "Install the package systemd, which has systemd-analyze."
+    workstation.require({"systemd-analyze": "systemd"})
     text = unit.read_text()
     for command in COMMANDS:
         stub = folder / Path(command).name
@@ -113,6 +113,5 @@ def test_units_need_the_config_and_a_finished_ignition():
 
 @pytest.mark.parametrize("name", ["dpu-agent", "dpu-agent-image"])
 def test_shellcheck_accepts_each_script(name):
-    assert shutil.which("shellcheck"), "Install the package shellcheck."
-    found = run("shellcheck", "--norc", OURS / "usr" / "local" / "bin" / name)
+    found = run(packages.packaged_or_own("shellcheck"), "--norc", OURS / "usr" / "local" / "bin" / name)
     assert found.stdout + found.stderr == ""
