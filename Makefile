@@ -8,9 +8,14 @@ SOURCES := operator agent shared tools
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
 
-setup: .venv/.ready ## install the Python packages into .venv
+setup: .venv/.ready ## install the Python packages into .venv; PYTHON=… selects the interpreter
 .venv/.ready: pyproject.toml requirements/dev.txt $(wildcard requirements/*.sh */pyproject.toml)
 	@requirements/setup.sh
+
+# Set up again if PYTHON names another interpreter than that of .venv, or if that one has been removed.
+ifneq ($(shell [[ $(PY) -ef $$(PYTHON='$(PYTHON)' requirements/python.sh 2>/dev/null) ]] && echo same),same)
+.PHONY: .venv/.ready
+endif
 
 demo: setup ## run the operator between two real clusters; KEEP=1 leaves them up, DPU=vm adds a virtual DPU
 	@$(PY) -m tools.lab.demo
@@ -45,10 +50,9 @@ docs: setup ## build the manual as a site in dist/site; a broken link fails the 
 	@echo "Open dist/site/index.html in a browser."
 
 lint: setup ## run the linters, the type checker and the import contracts
-	@requirements/checkers.sh
 	@.venv/bin/ruff check --quiet $(SOURCES) tests && .venv/bin/ruff format --quiet --check $(SOURCES) tests
 	@.venv/bin/mypy --no-error-summary $(SOURCES) && .venv/bin/lint-imports --no-logo 2>&1 | tail -n 3
-	@git ls-files -co --exclude-standard '*.sh' .ci/run tools/lab/dpu-lab | xargs shellcheck -x -P SCRIPTDIR
+	@$(PY) -m tools.shellcheck
 
 check: setup ## run lint, and the unit and wire tests except the exhaustive ones
 	@$(PY) -m tests.run check
