@@ -9,6 +9,9 @@ on:
 permissions:
   contents: read
 
+env:
+  DPU_CHANGE_SYSTEM: "1"
+
 concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
@@ -26,7 +29,8 @@ jobs:
     - uses: actions/setup-python@v6
       with:
         python-version: ${{ matrix.python }}
-    - run: sudo env "PATH=$PATH" make check
+    - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+    - run: make check
 
   docs:
     runs-on: ubuntu-24.04
@@ -52,5 +56,6 @@ jobs:
       # The upgrade tests unpack earlier releases from the history.
       with: {fetch-depth: 0, persist-credentials: false}
     - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-    - run: make test
+    - run: make setup
+    - run: .venv/bin/python -m tests.minimal_system --optional make test
     - run: make test-more
