@@ -8,6 +8,7 @@ from dataclasses import dataclass
 import yaml
 
 from dpu_shared.errors import UserError
+from dpu_shared.yaml_loader import SafeLoader
 
 SIZE_LIMIT = 1024 * 1024
 """Maximum size of a kubeconfig in bytes, which is also the limit of a Secret."""
@@ -49,7 +50,7 @@ def read_document(raw: bytes) -> Mapping:
     where = ""
     try:
         _check_events(text)
-        node = yaml.compose(text, Loader=yaml.CSafeLoader)
+        node = yaml.compose(text, Loader=SafeLoader)
         document = None if node is None else _plain(node)
     except yaml.YAMLError as error:
         document = NotText()
@@ -192,7 +193,7 @@ def _check_events(text: str) -> None:
 
 
 def _events(text: str) -> Iterator[yaml.Event]:
-    return yaml.parse(text, Loader=yaml.CSafeLoader)
+    return yaml.parse(text, Loader=SafeLoader)
 
 
 def _plain(node: yaml.Node) -> object:

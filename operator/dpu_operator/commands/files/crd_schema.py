@@ -14,6 +14,7 @@ import yaml
 
 from dpu_operator.model.kinds import Obj
 from dpu_shared.errors import UserError
+from dpu_shared.yaml_loader import SafeLoader
 
 CRD = Path(__file__).parents[2] / "crd/ovnkubeconfigs.dpu.openshift.io.yaml"
 """The folder is a symbolic link to that of the chart. A wheel contains the file itself."""
@@ -36,7 +37,7 @@ _CEL_RULES: Mapping[str, Callable[[Any], object]] = {
 @cache
 def load_spec() -> Obj:
     """Return the schema of `spec`."""
-    (version,) = yaml.load(CRD.read_bytes(), Loader=yaml.CSafeLoader)["spec"]["versions"]
+    (version,) = yaml.load(CRD.read_bytes(), Loader=SafeLoader)["spec"]["versions"]
     return dict(version["schema"]["openAPIV3Schema"]["properties"]["spec"])
 
 

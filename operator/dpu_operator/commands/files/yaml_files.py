@@ -13,6 +13,7 @@ from dpu_operator.commands.files.unneeded import blank_unneeded
 from dpu_operator.model.fields import dig, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_shared.errors import UserError
+from dpu_shared.yaml_loader import SafeLoader
 
 _MERGE = "tag:yaml.org,2002:merge"
 _AS_TEXT = ("tag:yaml.org,2002:timestamp", "tag:yaml.org,2002:value")
@@ -201,7 +202,7 @@ class _DuplicateKeyError(Exception):
         self.line = line
 
 
-class _Loader(yaml.CSafeLoader):
+class _Loader(SafeLoader):
     """Rejects duplicate keys, as `kubectl` does. PyYAML would silently keep the last one."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:  # noqa: FBT001, FBT002
@@ -222,5 +223,5 @@ _Loader.yaml_implicit_resolvers = {
     first: [
         (tag, re.compile(f"(?!.*:){regexp.pattern}", regexp.flags)) for tag, regexp in resolvers if tag not in _AS_TEXT
     ]
-    for first, resolvers in yaml.CSafeLoader.yaml_implicit_resolvers.items()
+    for first, resolvers in SafeLoader.yaml_implicit_resolvers.items()
 }

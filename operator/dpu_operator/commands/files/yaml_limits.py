@@ -9,6 +9,8 @@ from typing import Any
 
 import yaml
 
+from dpu_shared.yaml_loader import SafeLoader
+
 DEPTH_LIMIT = 100
 """Maximum nesting of lists and mappings. Real objects have up to 30 levels."""
 ALIAS_LIMIT = 100_000
@@ -47,7 +49,7 @@ def check_yaml(text: str) -> None:
     allowed, expanded = ALIAS_LIMIT + len(text), 0
     anchors: dict[str | None, _Extent] = {}
     parents: list[tuple[str | None, _Extent]] = [(None, _Extent())]
-    for event in yaml.parse(text, Loader=yaml.CSafeLoader):
+    for event in yaml.parse(text, Loader=SafeLoader):
         if isinstance(event, yaml.ScalarEvent):
             value = anchors[event.anchor] = _Extent(1 + len(event.value) // _CHARACTERS_PER_VALUE)
         elif isinstance(event, yaml.CollectionStartEvent):
@@ -92,7 +94,7 @@ def check_json(documents: list[Any]) -> None:
         raise LimitError(_TOO_DEEP)
 
 
-def construct_integer(loader: yaml.CSafeLoader, node: yaml.ScalarNode) -> int:
+def construct_integer(loader: SafeLoader, node: yaml.ScalarNode) -> int:
     """Construct an integer as PyYAML does.
 
     Raises:

@@ -35,6 +35,7 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_shared import kubeconfig
 from dpu_shared.errors import UserError
+from dpu_shared.yaml_loader import SafeLoader
 
 _PATH_FIELDS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 _STATIC_CREDENTIALS = {"token", "tokenFile", "username", "client-certificate", "client-certificate-data"}
@@ -167,7 +168,7 @@ def _merge(files: list[Path]) -> tuple[str, dict[str, Obj]]:
         with _reported_for(str(path)):
             raw = path.read_bytes()
             try:
-                document = yaml.load(raw, Loader=yaml.CSafeLoader)
+                document = yaml.load(raw, Loader=SafeLoader)
             except yaml.YAMLError:
                 document = ""
             if document is None and len(files) > 1:
