@@ -12,8 +12,6 @@ import os
 import re
 import shlex
 import shutil
-import ssl
-import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -33,7 +31,7 @@ from dpu_operator.kube.proxies import read_proxies
 from dpu_operator.model.fields import list_at, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
-from dpu_shared import kubeconfig
+from dpu_shared import kubeconfig, tls
 from dpu_shared.errors import UserError
 from dpu_shared.yaml_loader import SafeLoader
 
@@ -43,7 +41,6 @@ _LOG_IN = "Check that `kubectl get nodes` works with it, and log in again."
 _SECRET_OPTION = re.compile(r"\A(--[a-z-]*(?:secret|password|token)=)[\w.~+/=-]+\Z")
 """An argument such as kubelogin's --oidc-client-secret. A value that could hide code does not match."""
 _CONTEXTS_SHOWN = 10
-_TMPFS = "/dev/shm"  # noqa: S108 - only the parent of a private folder
 _LOADING = threading.Lock()
 """Renewals run in threads. The package caches its temporary files globally, and plugins share the terminal."""
 
@@ -209,7 +206,7 @@ def _load(cluster: Obj, user: Obj, *, lasting: bool) -> Access:
     if url.scheme == "http":  # such as `kubectl proxy`; like kubectl, send no credential without TLS
         return access
     # The package writes keys to files and keeps them until exit. Give it a folder, in memory if possible.
-    with tempfile.TemporaryDirectory(dir=_TMPFS if os.access(_TMPFS, os.W_OK) else None) as folder:
+    with tls.private_folder() as folder:
         loaded, expires = _run_loader(cluster | {"server": server}, _prepare_user(user, lasting=lasting), folder)
         ca, certificate, key = (
             Path(name).read_bytes() if name else b"" for name in (loaded.ssl_ca_cert, loaded.cert_file, loaded.key_file)
@@ -256,8 +253,7 @@ def _prepare_user(user: Obj, *, lasting: bool) -> Obj:
         )
     if provider := user.get("auth-provider"):
         # Without a CA the package would not verify the OIDC provider's certificate. It also requires a client secret.
-        system = ssl.get_default_verify_paths()
-        defaults = {"idp-certificate-authority": system.cafile or system.openssl_cafile, "client-secret": ""}
+        defaults = {"idp-certificate-authority": tls.system_ca_file(), "client-secret": ""}
         provider["config"] = defaults | provider.get("config", {})
     return user
 
