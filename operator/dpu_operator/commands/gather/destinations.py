@@ -155,14 +155,22 @@ class Archive:
         self._tar.close()
         try:
             if kind is None:
-                self.path.hardlink_to(self._part)
+                self._publish()
         except FileExistsError:
             raise UserError(
                 f"{self.path} was created by another program in the meantime.",
                 "Name a new file with --dest: nothing is overwritten.",
             ) from None
         finally:
-            self._part.unlink()
+            self._part.unlink(missing_ok=True)
+
+    def _publish(self) -> None:
+        """Give the archive its final name, or raise FileExistsError."""
+        try:
+            self.path.hardlink_to(self._part)
+        except OSError:  # FAT, and many network and shared folders, have no hard links
+            self.path.touch(exist_ok=False)
+            self._part.replace(self.path)
 
     def write(self, path: str, text: str) -> None:
         """Add a file after its parent folders, because some tools create only the folders that an archive lists."""
