@@ -12,6 +12,7 @@ import sys
 from collections.abc import Callable
 from typing import TextIO
 
+from dpu_shared.errors import hidden_origin
 from dpu_shared.safe_text import printable
 
 _FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
@@ -65,6 +66,10 @@ def show_traceback(error: BaseException) -> None:
     for part in traceback.format_exception(error):
         is_frame = part.startswith("  ")
         warn(*(part.rstrip("\n").split("\n") if is_frame else [part.strip("\n")]))
+    if origin := hidden_origin(error):
+        warn(
+            "", "The original errors, oldest first. Their messages are omitted, as they may quote credentials:", *origin
+        )
 
 
 def confirm(question: str) -> bool:

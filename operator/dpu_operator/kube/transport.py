@@ -18,6 +18,7 @@ from dpu_operator.kube.addresses import refusal_of
 from dpu_operator.kube.budget import Meter
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.token import BearerToken
+from dpu_shared.errors import with_origin
 
 KEEPALIVE_IDLE = 5
 """Idle seconds before the first TCP keepalive probe."""
@@ -180,7 +181,11 @@ class ForbiddenAddressError(OSError):
 
 
 def describe_error(error: BaseException, *, timeout: float, connect_timeout: float) -> Unreachable:
-    """Convert an HTTP error to a short message. The original is dropped, because it contains request headers."""
+    """Convert an HTTP error to a short message. Only its outline is kept, because it contains request headers."""
+    return with_origin(_as_unreachable(error, timeout, connect_timeout), error)
+
+
+def _as_unreachable(error: BaseException, timeout: float, connect_timeout: float) -> Unreachable:
     if isinstance(error, aiohttp.ConnectionTimeoutError):
         return Unreachable(f"no connection within {connect_timeout:g} s")
     if isinstance(error, TimeoutError) and getattr(error, "errno", None) is None:
