@@ -2,13 +2,12 @@
 
 import base64
 import binascii
-from collections.abc import Iterator
 from dataclasses import dataclass
 
 import yaml
 
 from dpu_shared.errors import UserError
-from dpu_shared.yaml_loader import SafeLoader
+from dpu_shared.yaml_loader import SafeLoader, parse_events
 
 SIZE_LIMIT = 1024 * 1024
 """Maximum size of a kubeconfig in bytes, which is also the limit of a Secret."""
@@ -47,19 +46,18 @@ def read_document(raw: bytes) -> Mapping:
         text = "\0"
     if "\0" in text:
         raise UserError("The kubeconfig is not UTF-8 text.", "Save the file as UTF-8, without a terminating NUL.")
-    where = ""
     try:
         _check_events(text)
         node = yaml.compose(text, Loader=SafeLoader)
         document = None if node is None else _plain(node)
     except yaml.YAMLError as error:
-        document = NotText()
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1})" if mark else ""
+        raise UserError(f"The kubeconfig is not valid YAML{where}.", _REWRITE) from None
     if document is None:
         raise UserError("The kubeconfig is empty.", "Provide a complete kubeconfig.")
-    if where or isinstance(document, NotText):
-        raise UserError(f"The kubeconfig is not valid YAML{where}.", _REWRITE)
+    if isinstance(document, NotText):
+        raise UserError("The kubeconfig is not valid YAML.", _REWRITE)
     if isinstance(document, str) and _is_encoded(document):
         raise UserError(
             "The kubeconfig is still base64-encoded, like the data of a Secret.", "Decode it once, with `base64 -d`."
@@ -170,7 +168,7 @@ def _check_events(text: str) -> None:
     """Reject dangerous YAML from the parser's event stream, before any tree is built in memory."""
     depth = 0
     documents = 0
-    for count, event in enumerate(_events(text)):
+    for count, event in enumerate(parse_events(text)):
         if isinstance(event, yaml.AliasEvent) or getattr(event, "anchor", None) is not None:
             raise UserError("The kubeconfig uses YAML anchors or aliases.", "Replace each alias (*name) by its value.")
         if getattr(event, "tag", None) == _BINARY:
@@ -190,10 +188,6 @@ def _check_events(text: str) -> None:
                 "The kubeconfig is nested too deeply or has too many elements.",
                 "Keep only the one context that is needed, with `kubectl config view --raw --flatten --minify`.",
             )
-
-
-def _events(text: str) -> Iterator[yaml.Event]:
-    return yaml.parse(text, Loader=SafeLoader)
 
 
 def _plain(node: yaml.Node) -> object:

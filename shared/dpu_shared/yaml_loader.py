@@ -1,5 +1,7 @@
 """PyYAML's fastest safe loader. If pip had neither a wheel nor a compiler, PyYAML was installed without libyaml."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import yaml
@@ -9,4 +11,19 @@ if TYPE_CHECKING or hasattr(yaml, "CSafeLoader"):
 else:
     from yaml import SafeLoader
 
-__all__ = ["SafeLoader"]
+__all__ = ["SafeLoader", "parse_events", "yaml_errors"]
+
+
+@contextmanager
+def yaml_errors() -> Iterator[None]:
+    """Convert the built-in errors that PyYAML raises for input such as `!!bool maybe`. Wrap only the call of PyYAML."""
+    try:
+        yield
+    except (ValueError, LookupError, AttributeError, TypeError, OverflowError, RecursionError):
+        raise yaml.YAMLError("invalid value") from None
+
+
+def parse_events(text: str) -> Iterator[yaml.Event]:
+    """Yield the parser's events. Invalid input raises a YAMLError with either loader."""
+    with yaml_errors():
+        yield from yaml.parse(text, Loader=SafeLoader)

@@ -2,6 +2,7 @@
 
 import base64
 import dataclasses
+import logging
 import re
 
 from dpu_operator.kube.kubeconfig.certificates import token_claims
@@ -11,7 +12,9 @@ from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import SERVICE_ACCOUNT
 from dpu_operator.model.objects import RENEWAL_ANNOTATION, Ref
 from dpu_operator.model.shell import quoted
-from dpu_shared.errors import UserError
+from dpu_shared.errors import InternalError, UserError, hidden_origin
+
+logger = logging.getLogger(__name__)
 
 KEY = "config"
 """The key of the Secret that holds the kubeconfig."""
@@ -57,6 +60,9 @@ def read(secret: Seen, *, name: str, namespace: str) -> Reading:
         )
     try:
         access = vet(base64.b64decode(encoded, validate=True))
+    except InternalError as error:
+        logger.error("Secret %s/%s: %s\n%s", namespace, name, error, "\n".join(hidden_origin(error)))  # noqa: TRY400
+        return _unusable(Visibility.PRESENT, f"Secret {name} could not be checked: {error.message}", error.hint)
     except UserError as error:
         return _unusable(
             Visibility.PRESENT, f"The kubeconfig in Secret {name} is rejected: {error.message}", error.hint

@@ -155,7 +155,7 @@ REFUSED = [
     ("two documents", written(good()) + "---\n" + written(good()), "several YAML documents"),
     ("Latin-1 bytes", written(good()).encode() + b"# \xfc " + MARK.encode(), "not UTF-8 text"),
     ("UTF-16", written(good()).encode("utf-16"), "not UTF-8 text"),
-    ("a lone surrogate", written(good()) + "# \udcfc", "cannot be read"),
+    ("a lone surrogate", written(good()) + "# \udcfc", "is not UTF-8"),
     ("a NUL byte", written(good()) + f"# \0{MARK}", "not UTF-8 text"),
     ("more than a MiB", written(good()) + f"# {MARK}\n" * 120_000, "larger than 1 MiB"),
     ("an exploding tree of aliases", BOMB + written(good()), "anchors or aliases"),

@@ -18,7 +18,7 @@ from dpu_operator.kube.client import ApiError, Cluster, Unreachable
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import Obj
-from dpu_shared.errors import UserError
+from dpu_shared.errors import InternalError, UserError
 
 CA = "certificate-authority-data"
 
@@ -83,6 +83,8 @@ async def choose(sources: EndpointSources, stored: Obj | None) -> Obj:
             async with Cluster(access) as cluster:
                 with suppress(ApiError):  # any response proves the certificate
                     await cluster.version()
+        except InternalError:
+            raise
         except UserError as error:
             problem = error.message.rstrip(".")
         except Unreachable as error:

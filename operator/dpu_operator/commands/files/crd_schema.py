@@ -37,7 +37,7 @@ _CEL_RULES: Mapping[str, Callable[[Any], object]] = {
 @cache
 def load_spec() -> Obj:
     """Return the schema of `spec`."""
-    (version,) = yaml.load(CRD.read_bytes(), Loader=SafeLoader)["spec"]["versions"]
+    (version,) = yaml.load(CRD.read_bytes(), Loader=SafeLoader)["spec"]["versions"]  # noqa: S506 - it is safe
     return dict(version["schema"]["openAPIV3Schema"]["properties"]["spec"])
 
 

@@ -13,7 +13,7 @@ from dpu_operator.commands.files.unneeded import blank_unneeded
 from dpu_operator.model.fields import dig, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_shared.errors import UserError
-from dpu_shared.yaml_loader import SafeLoader
+from dpu_shared.yaml_loader import SafeLoader, yaml_errors
 
 _MERGE = "tag:yaml.org,2002:merge"
 _AS_TEXT = ("tag:yaml.org,2002:timestamp", "tag:yaml.org,2002:value")
@@ -51,7 +51,8 @@ def documents(
         rest = rest if kinds is None else blank_unneeded(rest, kinds, namespaces)
         yaml_limits.check_json(found)
         yaml_limits.check_yaml(rest)
-        return found + list(yaml.load_all(rest, Loader=_Loader))
+        with yaml_errors():
+            return found + list(yaml.load_all(rest, Loader=_Loader))
     except yaml_limits.LimitError as error:
         raise UserError(f"{path} {error}.", _LEAVE_OUT) from None
     except _DuplicateKeyError as error:
@@ -59,8 +60,7 @@ def documents(
             f"{path} has the duplicate key {error.key} (line {error.line}).",
             "Put --- between two objects, or remove one of the two lines.",
         ) from None
-    # PyYAML raises built-in errors for a value that does not match its tag, such as `!!bool maybe`.
-    except (yaml.YAMLError, ValueError, LookupError, AttributeError, TypeError, OverflowError, RecursionError) as error:
+    except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1})" if mark else ""
         remedy = _remedy(text, mark.line) if mark else _LEAVE_OUT
@@ -112,7 +112,7 @@ def _json_documents(text: str) -> tuple[list[Any], str]:
             return (found, _from(text, begins.start())) if text.startswith("---", begins.start()) else ([], text)
         try:
             document, end = _JSON.raw_decode(text, begins.start())
-        except ValueError:  # YAML that starts with a bracket, or a syntax error that the YAML parser will locate
+        except (ValueError, RecursionError):  # YAML that starts with a bracket, or an error that the YAML checks report
             return found, _from(text, begins.start())
         found.append(document)
     return found, ""

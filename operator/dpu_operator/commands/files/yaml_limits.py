@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from dpu_shared.yaml_loader import SafeLoader
+from dpu_shared.yaml_loader import SafeLoader, parse_events
 
 DEPTH_LIMIT = 100
 """Maximum nesting of lists and mappings. Real objects have up to 30 levels."""
@@ -49,7 +49,7 @@ def check_yaml(text: str) -> None:
     allowed, expanded = ALIAS_LIMIT + len(text), 0
     anchors: dict[str | None, _Extent] = {}
     parents: list[tuple[str | None, _Extent]] = [(None, _Extent())]
-    for event in yaml.parse(text, Loader=SafeLoader):
+    for event in parse_events(text):
         if isinstance(event, yaml.ScalarEvent):
             value = anchors[event.anchor] = _Extent(1 + len(event.value) // _CHARACTERS_PER_VALUE)
         elif isinstance(event, yaml.CollectionStartEvent):

@@ -24,7 +24,8 @@ import yaml
 from yarl import URL
 
 from dpu_operator.kube.access import Access
-from dpu_operator.kube.kubeconfig import certificates, vetting
+from dpu_operator.kube.kubeconfig import certificates, field_types, vetting
+from dpu_operator.kube.kubeconfig.field_types import PATH_FIELDS
 from dpu_operator.kube.kubeconfig.own_cluster import in_a_pod, pod_access, pod_namespace
 from dpu_operator.kube.login import Login, LoginCredential
 from dpu_operator.kube.proxies import read_proxies
@@ -32,10 +33,9 @@ from dpu_operator.model.fields import list_at, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_shared import kubeconfig, tls
-from dpu_shared.errors import UserError
-from dpu_shared.yaml_loader import SafeLoader
+from dpu_shared.errors import InternalError, UserError
+from dpu_shared.yaml_loader import SafeLoader, yaml_errors
 
-_PATH_FIELDS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 _STATIC_CREDENTIALS = {"token", "tokenFile", "username", "client-certificate", "client-certificate-data"}
 _LOG_IN = "Check that `kubectl get nodes` works with it, and log in again."
 _SECRET_OPTION = re.compile(r"\A(--[a-z-]*(?:secret|password|token)=)[\w.~+/=-]+\Z")
@@ -147,6 +147,7 @@ def _select(paths: str | None, context: str) -> Obj | None:
                 f"Use one of these: {listed(known, _CONTEXTS_SHOWN)}." if known else "Use another kubeconfig.",
             )
         found: Obj = entries["context"][context]
+        field_types.require(found, str, "cluster", "user")
         return (
             found
             | {kind: entries[kind].get(found.get(kind, ""), {}) for kind in ("cluster", "user")}
@@ -162,10 +163,14 @@ def _merge(files: list[Path]) -> tuple[str, dict[str, Obj]]:
     current = ""
     entries: dict[str, Obj] = {"context": {}, "cluster": {}, "user": {}}
     for path in files:
-        with _reported_for(str(path)):
+        try:
             raw = path.read_bytes()
+        except OSError as error:
+            raise UserError(f"The kubeconfig {path} can't be read: {error.strerror}.", "Name another one.") from None
+        with _reported_for(str(path)):
             try:
-                document = yaml.load(raw, Loader=SafeLoader)
+                with yaml_errors():
+                    document = yaml.load(raw, Loader=SafeLoader)  # noqa: S506 - it is safe
             except yaml.YAMLError:
                 document = ""
             if document is None and len(files) > 1:
@@ -174,8 +179,10 @@ def _merge(files: list[Path]) -> tuple[str, dict[str, Obj]]:
                 document = kubeconfig.read_document(raw)  # explains the problem without quoting secrets
             current = current or kubeconfig.text_of(document, "current-context")
             for kind, by_name in entries.items():
+                field_types.require(document, list, f"{kind}s")
                 for entry in document.get(f"{kind}s") or ():
                     if isinstance(entry, dict):
+                        field_types.require(entry, dict, kind)
                         fields = _normalize(entry.get(kind) or {}, path.absolute().parent)
                         by_name.setdefault(kubeconfig.text_of(entry, "name"), fields)
     return current, entries
@@ -183,16 +190,18 @@ def _merge(files: list[Path]) -> tuple[str, dict[str, Obj]]:
 
 def _normalize(entry: Obj, folder: Path) -> Obj:
     """Drop empty fields, which the package would treat as set, and resolve paths against the kubeconfig's folder."""
-    entry = {key: str(folder / value) if key in _PATH_FIELDS else value for key, value in entry.items() if value}
-    if os.sep in entry.get("exec", {}).get("command", ""):
+    field_types.check_paths(entry)
+    entry = {key: str(folder / value) if key in PATH_FIELDS else value for key, value in entry.items() if value}
+    if os.sep in text_at(entry, "exec", "command"):
         entry["exec"] = entry["exec"] | {"command": str(folder / entry["exec"]["command"])}
     return entry
 
 
 def _load(cluster: Obj, user: Obj, *, lasting: bool) -> Access:
     vetting.reject_redacted(cluster, user)
+    field_types.check_selected(cluster, user)
     server = cluster.get("server", "")
-    url = URL(server if "://" in server else f"https://{server}")
+    url = _parse_url(server if "://" in server else f"https://{server}")
     if not url.host or url.scheme not in ("http", "https"):
         raise UserError(
             "The context has no cluster with a valid server address.", "Check it with `kubectl config view`."
@@ -200,14 +209,17 @@ def _load(cluster: Obj, user: Obj, *, lasting: bool) -> Access:
     server = f"{url.scheme}://{url.host_subcomponent}:{url.port}{url.raw_path.rstrip('/')}"
     # The package's rules for proxy variables differ from Go's: it uses ALL_PROXY, and proxies loopback addresses.
     proxy = cluster.get("proxy-url") or read_proxies(os.environ).proxy_for(url.scheme, url.host, url.port)
+    if proxy and not _parse_url(proxy):
+        raise UserError("The proxy's address is not a valid URL.", "Check proxy-url, HTTPS_PROXY and HTTP_PROXY.")
     if proxy and URL(proxy).scheme not in ("http", "https"):
         raise UserError("Only http and https proxies are supported.", "Use one, or connect through `kubectl proxy`.")
     access = Access(server, "", proxy_url=proxy, trusted=True, **_impersonation(user))
     if url.scheme == "http":  # such as `kubectl proxy`; like kubectl, send no credential without TLS
         return access
     # The package writes keys to files and keeps them until exit. Give it a folder, in memory if possible.
-    with tls.private_folder() as folder:
-        loaded, expires = _run_loader(cluster | {"server": server}, _prepare_user(user, lasting=lasting), folder)
+    user = _prepare_user(user, lasting=lasting)
+    with _file_errors(cluster, user), tls.private_folder() as folder:
+        loaded, expires = _run_loader(cluster | {"server": server}, user, folder)
         ca, certificate, key = (
             Path(name).read_bytes() if name else b"" for name in (loaded.ssl_ca_cert, loaded.cert_file, loaded.key_file)
         )
@@ -230,6 +242,16 @@ def _load(cluster: Obj, user: Obj, *, lasting: bool) -> Access:
     return vetting.check_tls(access)
 
 
+def _parse_url(text: str) -> URL:
+    """Return the URL, or an empty one if it is invalid."""
+    try:
+        url = URL(text)
+        _ = url.host, url.port  # parsed on first use
+    except ValueError:
+        return URL()
+    return url
+
+
 def _impersonation(user: Obj) -> Obj:
     """Return the impersonation fields of `Access`. The package ignores them."""
     extra = user.get("as-user-extra", {})
@@ -246,7 +268,7 @@ def _prepare_user(user: Obj, *, lasting: bool) -> Obj:
             "The kubeconfig gets its credential from a plugin, and it would expire while the operator runs.",
             "Use a token or a client certificate of an account that was created for the operator.",
         )
-    if "exec" in user and not shutil.which(command := user["exec"].get("command", "")):
+    if "exec" in user and not shutil.which(command := text_at(user, "exec", "command")):
         raise UserError(
             f"The kubeconfig gets its credential from {command}, which is not installed or not executable.",
             user["exec"].get("installHint") or "Install it, or use another kubeconfig.",
@@ -254,7 +276,7 @@ def _prepare_user(user: Obj, *, lasting: bool) -> Obj:
     if provider := user.get("auth-provider"):
         # Without a CA the package would not verify the OIDC provider's certificate. It also requires a client secret.
         defaults = {"idp-certificate-authority": tls.system_ca_file(), "client-secret": ""}
-        provider["config"] = defaults | provider.get("config", {})
+        provider["config"] = defaults | (provider.get("config") or {})
     return user
 
 
@@ -268,8 +290,6 @@ def _run_loader(cluster: Obj, user: Obj, folder: str) -> tuple[Any, dt.datetime 
         "clusters": [{"name": "selected", "cluster": cluster}],
         "users": [{"name": "selected", "user": user}],
     }
-    for path in (entry[field] for entry in (cluster, user) for field in _PATH_FIELDS if field in entry):
-        Path(path).stat()  # a missing file is reported by its name
     loaded = client.Configuration()
     # The package only logs the failure of an exec plugin, and continues without a credential.
     log = logging.handlers.BufferingHandler(capacity=100)
@@ -280,10 +300,16 @@ def _run_loader(cluster: Obj, user: Obj, folder: str) -> tuple[Any, dt.datetime 
     try:
         loader: Any = KubeConfigLoader(document, "selected", temp_file_path=folder)  # type: ignore[no-untyped-call]
         loader.load_and_set(loaded)
-    except Exception as error:
-        if "auth-provider" not in user:
+    except Exception as error:  # the package does not validate its input, so any exception is possible
+        kind = type(error).__name__
+        if "auth-provider" in user:
+            raise UserError(f"The auth-provider's token can't be refreshed ({kind}).", _LOG_IN) from None
+        if isinstance(error, OSError):
             raise
-        raise UserError(f"The auth-provider's token can't be refreshed ({type(error).__name__}).", _LOG_IN) from None
+        raise UserError(
+            f"The Python package kubernetes can't load this context ({kind}).",
+            "Run `kubectl get nodes` to find an invalid field. If kubectl works, please report this as a bug.",
+        ) from None
     finally:
         logging.root.removeHandler(log)
     if log.buffer and "exec" in user:
@@ -295,20 +321,28 @@ def _run_loader(cluster: Obj, user: Obj, folder: str) -> tuple[Any, dt.datetime 
 
 
 @contextmanager
+def _file_errors(cluster: Obj, user: Obj) -> Iterator[None]:
+    """Report an I/O error, either of a file that the kubeconfig names or of a temporary one."""
+    named = [entry[field] for entry in (cluster, user) for field in PATH_FIELDS if field in entry]
+    try:
+        for path in named:
+            Path(path).stat()  # the package raises no OSError for a missing file
+        yield
+    except OSError as error:
+        if os.path.normpath(error.filename or "") not in map(os.path.normpath, named):
+            raise vetting.temporary_file_error(error) from None
+        raise UserError(
+            f"The kubeconfig names the file {error.filename}, which can't be read: {error.strerror}.",
+            "Correct the path in it, or the file's permissions.",
+        ) from None
+
+
+@contextmanager
 def _reported_for(files: str) -> Iterator[None]:
-    """Turn any failure into a UserError that names the kubeconfig files and quotes none of their secrets."""
+    """Add the kubeconfigs' names to a UserError. Report any other exception as a bug, without quoting secrets."""
     try:
         yield
     except UserError as error:
         raise UserError(f"{files}: {error.message}", error.hint) from None
-    except OSError as error:
-        if error.filename == files:
-            problem, hint = f"The kubeconfig {files} can't be read", "Name another one."
-        else:
-            problem = f"{files}: The kubeconfig names the file {error.filename}, which can't be read"
-            hint = "Correct the path in it, or the file's permissions."
-        raise UserError(f"{problem}: {error.strerror}.", hint) from None
-    except Exception:  # noqa: BLE001 - the package does not validate its input, so any exception is possible
-        raise UserError(
-            f"{files}: A field of the kubeconfig has an invalid value.", "Run `kubectl get nodes` to see which one."
-        ) from None
+    except Exception as error:  # noqa: BLE001 - its message may quote secrets
+        raise InternalError.replacing(error, "loading the kubeconfig") from None

@@ -31,11 +31,10 @@ def decoded(text: str, *, field: str) -> bytes:
     try:
         return base64.b64decode("".join(text.split()), validate=True)
     except (binascii.Error, ValueError):
-        failure = UserError(
+        raise UserError(
             f"The kubeconfig's {field} is not valid base64.",
             "Create the file again, for example with `kubectl config view --raw --flatten`.",
-        )
-    raise failure
+        ) from None
 
 
 def ca_bundle(raw: bytes, *, require_ca: bool = True) -> str:
@@ -147,12 +146,11 @@ def _timestamp(seconds: object) -> dt.datetime | None:
 def _certificates(raw: bytes, *, field: str) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(raw)
-    except ValueError:
-        failure = _double_encoding_error(raw, field) or UserError(
+    except (ValueError, x509.InvalidVersion):
+        raise _double_encoding_error(raw, field) or UserError(
             f"The kubeconfig's {field} does not contain a readable PEM certificate.",
             "Encode the whole PEM file, with its BEGIN and END lines, as base64.",
-        )
-    raise failure
+        ) from None
 
 
 def _double_encoding_error(raw: bytes, field: str) -> UserError | None:
@@ -186,12 +184,11 @@ def _private_key(raw: bytes) -> PrivateKeyTypes:
         # Validating a huge RSA key would take minutes. The caller checks that it matches the certificate.
         return serialization.load_pem_private_key(raw, password=None, unsafe_skip_rsa_key_validation=True)
     except TypeError:
-        failure = UserError(
+        raise UserError(
             "The kubeconfig's client key is protected by a password.", "Use a key that is not encrypted."
-        )
+        ) from None
     except (ValueError, UnsupportedAlgorithm):
-        pass
-    raise failure
+        raise failure from None
 
 
 def _pem(certificates: list[x509.Certificate]) -> str:

@@ -14,17 +14,14 @@ from dpu_operator.kube import addresses
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.kubeconfig import certificates
 from dpu_shared import kubeconfig
-from dpu_shared.errors import UserError
+from dpu_shared.errors import InternalError, UserError, with_origin
 
-__all__ = ["Access", "access_of", "check_tls", "reject_redacted", "vet"]
+__all__ = ["Access", "access_of", "check_tls", "reject_redacted", "temporary_file_error", "vet"]
 
 _PLACEHOLDERS = ("DATA+OMITTED", "REDACTED")
 """What `kubectl config view` writes in place of certificates, keys and tokens."""
 _FLATTEN = "Embed the content, for example with `kubectl config view --raw --flatten`."
 _OWN_ACCOUNT = "Use a token or a client certificate of an account that was created for this operator."
-_UNREADABLE = UserError(
-    "The kubeconfig cannot be read.", "Create the file again, for example with `kubectl config view --raw --flatten`."
-)
 _ACCEPTED_CAS: deque[str] = deque(maxlen=8)
 """CA bundles that OpenSSL recently accepted. Checking one is half the cost of vetting, and most are used twice."""
 
@@ -35,24 +32,25 @@ def vet(text: bytes | str) -> Access:
     Raises:
         UserError: the kubeconfig is invalid, or uses a feature that is not allowed for tenants. Neither the exception
             nor its cause or context contains any of the file's content.
+        InternalError: a bug. It is a UserError too, so that one tenant's file can't stop the operator.
 
     """
     outcome = _try_access(text)
     del text  # a traceback that shows local variables must not show this one
     if isinstance(outcome, Access):
         return outcome
-    raise UserError(*outcome)
+    raise outcome
 
 
-def _try_access(text: bytes | str) -> Access | tuple[str, str]:
-    """Return the access, or an error's message and hint. Parser exceptions quote the input, so none may escape."""
+def _try_access(text: bytes | str) -> Access | UserError:
+    """Return the access, or a new error without frames or context. Those refer to the input, so none may escape."""
     try:
-        raw = text.encode("utf-8") if isinstance(text, str) else bytes(text)
+        raw = text.encode("utf-8", "surrogatepass") if isinstance(text, str) else bytes(text)
         return access_of(raw)
     except UserError as error:
-        return error.message, error.hint
-    except Exception:  # noqa: BLE001 - any parser failure is a rejection, and its message may quote secrets
-        return _UNREADABLE.message, _UNREADABLE.hint
+        return with_origin(UserError(error.message, error.hint), error)
+    except Exception as error:  # noqa: BLE001 - its message may quote secrets
+        return with_origin(InternalError.replacing(error, "checking the kubeconfig"), error)
 
 
 def access_of(raw: bytes) -> Access:
@@ -170,12 +168,20 @@ def check_tls(access: Access) -> Access:
         return access
     try:
         access.tls_context()
-    except (ssl.SSLError, ValueError):
-        pass
-    else:
-        _ACCEPTED_CAS.append(access.ca_pem)
-        return access
-    raise UserError(
-        "The TLS library rejects the kubeconfig's certificates or key.",
-        "Use certificates with a key that is long enough (RSA 2048 bit or P-256) and a current signature algorithm.",
+    except ssl.SSLError:
+        raise UserError(
+            "The TLS library rejects the kubeconfig's certificates or key.",
+            "Use certificates with a key that is long enough (RSA 2048 bit or P-256) "
+            "and a current signature algorithm.",
+        ) from None
+    except OSError as error:
+        raise temporary_file_error(error) from None
+    _ACCEPTED_CAS.append(access.ca_pem)
+    return access
+
+
+def temporary_file_error(error: OSError) -> UserError:
+    return UserError(
+        f"A temporary file for the certificates can't be written: {error.strerror}.",
+        "Free some space in /dev/shm if it exists, or set TMPDIR to a writable folder.",
     )

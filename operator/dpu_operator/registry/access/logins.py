@@ -59,10 +59,13 @@ def parse_logins(pull_secret: Obj | None) -> Logins:
     if not isinstance(packed, str):
         return Logins(problem=f"the pull secret has no {KEY}")
     try:
-        auths = json.loads(_decode_base64(packed)).get("auths")
-        found = {_normalize_key(key): _login(entry) for key, entry in auths.items()}
-    except (ValueError, AttributeError, RecursionError):
+        document = json.loads(_decode_base64(packed))
+    except (ValueError, RecursionError):
+        document = None
+    auths = document.get("auths") if isinstance(document, dict) else None
+    if not isinstance(auths, dict):
         return Logins(problem=f"the {KEY} of the pull secret can't be read")
+    found = {_normalize_key(key): _login(entry) for key, entry in auths.items()}
     broken = sorted(place for place, login in found.items() if login == _UNREADABLE)
     which = listed(broken)
     return Logins(

@@ -9,7 +9,7 @@ import pytest
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.kubeconfig import own_cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access, admin_namespace
-from dpu_shared.errors import UserError
+from dpu_shared.errors import InternalError, UserError, outline
 from tests.unit.operator.hostile_kubeconfigs import CA, CLIENT, good, jwt, written
 
 
@@ -201,3 +201,32 @@ def test_missing_file_is_named(tmp_path):
         admin_access(str(tmp_path / "missing"))
     with pytest.raises(UserError, match="There is no kubeconfig at"):
         admin_access(os.pathsep.join([str(tmp_path / "missing"), str(tmp_path / "neither")]))
+
+
+FIELDS = {
+    "": "contexts clusters users current-context",
+    "users.0": "name user",
+    "contexts.0.context": "cluster user namespace",
+    "clusters.0.cluster": "server proxy-url tls-server-name certificate-authority certificate-authority-data",
+    "users.0.user": "token tokenFile client-key client-certificate-data as as-groups as-user-extra exec auth-provider",
+}
+ODD_VALUES = [
+    None, 7, "x", "\0", "http://[", "a:b", "xn--", "/", ["x"], [[]], {"x": 7}, {"command": None}, {"command": 7},
+    {"config": None}, {"config": 7},
+]  # fmt: skip
+
+
+@pytest.mark.parametrize("field", [f"{at}.{name}" for at, names in FIELDS.items() for name in names.split()])
+def test_invalid_value_is_not_reported_as_a_bug(tmp_path, field):
+    *parents, name = field.strip(".").split(".")
+    for value in ODD_VALUES:
+        config = place = named("a", "https://a.example:6443", {"token": "t"})
+        for part in parents:
+            place = place[0 if part == "0" else part]
+        place.pop("token", None)
+        place[name] = value
+        try:
+            admin_access(save(tmp_path / "config", config))
+        except UserError as error:
+            if isinstance(error, InternalError) or "temporary" in error.message:
+                pytest.fail("\n".join([repr(value), *outline(error)]))

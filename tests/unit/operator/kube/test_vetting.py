@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from dpu_operator.kube.kubeconfig import vetting
 from dpu_operator.kube.kubeconfig.own_cluster import pod_access
 from dpu_operator.kube.kubeconfig.vetting import vet
-from dpu_shared.errors import UserError
+from dpu_shared.errors import InternalError, UserError, outline
 from tests.unit.operator.hostile_kubeconfigs import (
     BOMB,
     CA,
@@ -53,6 +53,7 @@ def secrets_in(text):
 def rejection(text):
     with pytest.raises(UserError) as caught:
         vet(text)
+    assert not isinstance(caught.value, InternalError)
     return caught.value
 
 
@@ -71,7 +72,7 @@ def test_rejection_has_a_hint_and_leaks_nothing(text, expected, caplog, capfd):
     assert error.__traceback__ is not None
     below = error.__traceback__.tb_next  # skip this test's own frames, which do contain the text
     trace = "".join(traceback.TracebackException(UserError, error, below, capture_locals=True).format())
-    shown = [str(error), repr(error), trace, caplog.text, *capfd.readouterr()]
+    shown = [str(error), repr(error), trace, *outline(error), caplog.text, *capfd.readouterr()]
     assert [secrets_in(text) for text in shown] == [[]] * len(shown)
 
 
@@ -230,9 +231,11 @@ def test_unexpected_parser_error_is_not_quoted(monkeypatch):
         raise RuntimeError(raw.decode())
 
     monkeypatch.setattr(vetting, "access_of", surprise)
-    error = rejection(written(good()))
-    assert error.message == "The kubeconfig cannot be read."
-    assert error.__context__ is None
+    with pytest.raises(
+        InternalError, match=r"^Internal error while checking the kubeconfig \(RuntimeError\)"
+    ) as caught:
+        vet(written(good()))
+    assert caught.value.__context__ is None
 
 
 def test_no_local_file_is_opened(tmp_path):
@@ -279,6 +282,7 @@ def test_any_field_value_is_accepted_or_rejected_cleanly(path, value):
         access = vet(json.dumps(config))
     except UserError as error:
         assert error.__context__ is None  # noqa: PT017 - both outcomes are valid, and each is checked
+        assert not isinstance(error, InternalError)  # noqa: PT017
     else:
         assert access.server.startswith("https://")
 
