@@ -50,7 +50,10 @@ def show_document(text: str) -> None:
     """Write JSON, YAML or a script to standard output, with its line feeds and tabs.
 
     The serializer must have escaped all other control characters in its own syntax, or the data is changed here.
+    A pipe or a file gets UTF-8 in every locale, because kubectl expects that.
     """
+    if isinstance(sys.stdout, io.TextIOWrapper) and not sys.stdout.isatty():
+        sys.stdout.reconfigure(encoding="utf-8", errors=sys.stdout.errors)
     sys.stdout.write("\n".join("\t".join(map(printable, line.split("\t"))) for line in text.split("\n")))
     sys.stdout.flush()
 

@@ -65,3 +65,11 @@ def test_no_other_module_writes_to_the_standard_streams():
     direct = re.compile(r"\bprint\(|\bprint_exc|\bstd(out|err)\.(write|buffer)|dump(_all)?\(.*sys\.std")
     found = [path for path in modules() if direct.search(path.read_text(encoding="utf-8"))]
     assert [str(path) for path in found] == [console.__file__]
+
+
+@pytest.mark.parametrize("encoding", ["ascii", "latin-1"])
+def test_piped_document_is_utf8_in_every_locale(monkeypatch, encoding):
+    pipe = io.BytesIO()
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pipe, encoding=encoding, errors="backslashreplace"))
+    console.show_document("site: Zürich…\n")
+    assert pipe.getvalue().decode() == "site: Zürich…\n"
