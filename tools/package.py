@@ -6,23 +6,24 @@ from typing import Any
 
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 
-_DEVICE_LIBRARIES = ("pyroute2", "pyudev")
+_CONSOLE_LIBRARIES = ("pyroute2", "pyudev", "pydantic", "typing-extensions")
 
 
 class Members(MetadataHookInterface):
     """Builds the root package's dependencies and scripts from `shared`, `operator` and `agent`.
 
-    The operator's libraries, and those that the agent needs to observe a machine, are always installed. The agent's
-    other libraries are in the `agent` extra, because one of them has no wheel and DPUs run the service from its image.
+    The operator's libraries, and those that the agent needs to observe a machine or replay an observation, are always
+    installed. The agent's other libraries are in the `agent` extra, because one of them has no wheel and DPUs run the
+    service from its image.
     """
 
     def update(self, metadata: dict[str, Any]) -> None:
         """See `MetadataHookInterface`."""
         shared, operator, agent = (self._member(name) for name in ("shared", "operator", "agent"))
-        device_libraries = [wanted for wanted in _libraries(agent) if wanted.startswith(_DEVICE_LIBRARIES)]
-        metadata["dependencies"] = _libraries(shared) + _libraries(operator) + device_libraries
+        console_libraries = [wanted for wanted in _libraries(agent) if wanted.startswith(_CONSOLE_LIBRARIES)]
+        metadata["dependencies"] = _libraries(shared) + _libraries(operator) + console_libraries
         metadata["optional-dependencies"] = {
-            "agent": [each for each in _libraries(agent) if each not in device_libraries]
+            "agent": [each for each in _libraries(agent) if each not in console_libraries]
         }
         metadata["scripts"] = operator["scripts"] | agent["scripts"]
 
