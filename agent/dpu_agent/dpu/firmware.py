@@ -13,6 +13,7 @@ import subprocess
 from contextlib import suppress
 
 from dpu_agent.dpu.commands import PATH
+from dpu_agent.dpu.syscalls import open_anonymous_file
 from dpu_agent.paths import Paths, command_prefix
 from dpu_shared import firmware
 from dpu_shared.card_report import ERROR_LIMIT, TOOLS, Settings
@@ -97,7 +98,7 @@ class FirmwareTools:
         try:
             path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             # With a pipe for its output, a tool that is left behind would die of SIGPIPE.
-            with path.open("ab") as lock, os.fdopen(os.memfd_create(tool), "rb") as file:
+            with path.open("ab") as lock, open_anonymous_file(tool) as file:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 self._process = process = subprocess.Popen(  # noqa: S603 - no shell, and the arguments are our own
                     (*command_prefix(self._paths.root), tool, *arguments),

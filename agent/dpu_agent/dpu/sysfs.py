@@ -11,6 +11,7 @@ from pathlib import Path
 from dpu_agent.dpu import early, reboots
 from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.events import Events
+from dpu_agent.dpu.syscalls import open_pidfd
 from dpu_agent.machine import MachineError, Wake, Watch
 from dpu_agent.model.observation import EarlyStage, Lacp, Netdev, Platform
 from dpu_agent.paths import Paths
@@ -185,7 +186,7 @@ class MachineSysfs:
         if not named:
             raise MachineError("ovs-vswitchd is not running.", hint)
         try:
-            descriptor = os.pidfd_open(int(named.split("/")[1]))
+            descriptor = open_pidfd(int(named.split("/")[1]))
         except OSError as error:
             raise MachineError(f"The ovs-vswitchd process cannot be watched: {error.strerror}.", hint) from error
         if self.vswitchd() != named:

@@ -68,7 +68,7 @@ def test_unwatchable_process_raises_error_with_hint(sysfs, process, monkeypatch)
         assert pid == process.pid
         raise OSError(38, "Function not implemented")
 
-    monkeypatch.setattr(os, "pidfd_open", refused)
+    monkeypatch.setattr(os, "pidfd_open", refused, raising=False)
     with pytest.raises(MachineError, match=r"cannot be watched: Function not implemented\.") as caught:
         sysfs.watch(lambda _source: None)
     assert caught.value.hint.endswith(".")
