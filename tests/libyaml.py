@@ -4,7 +4,11 @@ from functools import partial
 
 import yaml
 
-safe_load = partial(yaml.load, Loader=yaml.CSafeLoader)
-safe_load_all = partial(yaml.load_all, Loader=yaml.CSafeLoader)
-safe_dump = partial(yaml.dump, Dumper=yaml.CSafeDumper)
-safe_dump_all = partial(yaml.dump_all, Dumper=yaml.CSafeDumper)
+from dpu_shared.yaml_loader import SafeLoader
+
+SafeDumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
+
+safe_load = partial(yaml.load, Loader=SafeLoader)
+safe_load_all = partial(yaml.load_all, Loader=SafeLoader)
+safe_dump = partial(yaml.dump, Dumper=SafeDumper)
+safe_dump_all = partial(yaml.dump_all, Dumper=SafeDumper)

@@ -5,6 +5,7 @@ import yaml
 
 from dpu_operator.commands.files import crd_schema
 from dpu_operator.commands.files.resource_file import load_config
+from dpu_shared.yaml_loader import SafeLoader
 from tests.unit.operator.commands.render.test_folder import CRD, MINIMAL, file, refusal
 
 COMMON = {"type", "description", "default", "x-kubernetes-validations"}
@@ -30,7 +31,7 @@ def test_schema_is_that_of_the_chart():
 
 
 def test_crd_has_no_rules_above_spec():
-    root = yaml.load(CRD.read_bytes(), Loader=yaml.CSafeLoader)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+    root = yaml.load(CRD.read_bytes(), Loader=SafeLoader)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     assert set(root) <= {"type", "description", "required", "properties"}
     assert root["required"] == ["spec"]
     assert set(root["properties"]) == {"apiVersion", "kind", "metadata", "spec", "status"}

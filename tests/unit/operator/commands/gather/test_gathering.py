@@ -12,6 +12,7 @@ from dpu_operator import cli
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.gather.destinations import destination
 from dpu_shared.errors import UserError
+from dpu_shared.yaml_loader import SafeLoader
 
 
 def test_a_folder_and_an_archive_have_the_same_files(tmp_path):
@@ -92,7 +93,7 @@ DATA = st.recursive(
 @pytest.mark.exhaustive
 @given(st.dictionaries(TEXT, DATA, max_size=4))
 def test_any_data_round_trips(data):
-    assert yaml.load(as_yaml(data), yaml.CSafeLoader) == data
+    assert yaml.load(as_yaml(data), SafeLoader) == data
 
 
 def written(place):
