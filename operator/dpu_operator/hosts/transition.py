@@ -7,7 +7,7 @@ or the operator can be stopped at any point, and either of them can continue.
 import asyncio
 import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import TypeVar
 
@@ -66,6 +66,8 @@ class HostFailure:
     """Whether a check failed, in which case the host was not changed."""
     cause: tuple[str, ...] = ()
     """`lines` without the advice that applies only to a command, if they have any."""
+    error: UserError | None = field(default=None, compare=False)
+    """The exception behind the failure, for `--debug`."""
 
     @property
     def summary(self) -> str:
@@ -204,7 +206,7 @@ class Transition:
             subject = "you to log in again in another terminal" if isinstance(error, LoginError) else "the API server"
             self.lines = [Wait(subject, error.message).message]
         else:
-            self.fail(HostFailure(ERROR, (f"error: {error.message}", error.hint), cause=(error.message,)))
+            self.fail(HostFailure(ERROR, (f"error: {error.message}", error.hint), cause=(error.message,), error=error))
 
     def fail(self, failure: HostFailure) -> None:
         self.failure, self.lines = failure, failure.lines
@@ -302,7 +304,7 @@ class Transition:
             raise
         except UserError as error:
             checks, cause = "it could not run", (error.message, error.hint)
-            failure = HostFailure(ERROR, (f"error: {error.message}", error.hint, _ADVICE), cause=cause)
+            failure = HostFailure(ERROR, (f"error: {error.message}", error.hint, _ADVICE), cause=cause, error=error)
         else:
             checks = ", ".join(line.name for line in lines if line.result is CheckResult.FAILED)
             failed = _messages(lines, CheckResult.FAILED)

@@ -56,6 +56,8 @@ def main(options: MoveOptions) -> int:
     failure = _run(connect, rollout, output)
     if failure:
         _report_failure(partial(observer.connect, config, tenant, None), rollout, output, failure)
+        if options.debug and failure.error:
+            console.show_traceback(failure.error)
     elif output.several:
         output.show(f"{progress.totals(rollout)}.")
     output.result(rollout)
@@ -107,7 +109,7 @@ def _run(connect: _Connect, rollout: Rollout, output: HostsOutput) -> HostFailur
     except (KeyboardInterrupt, asyncio.CancelledError):
         return HostFailure(INTERRUPTED, ("Interrupted.",))
     except UserError as error:
-        return HostFailure(ERROR, (f"error: {error.message}", error.hint))
+        return HostFailure(ERROR, (f"error: {error.message}", error.hint), error=error)
     return rollout.first_failure
 
 

@@ -62,6 +62,7 @@ class MoveOptions(ChangeOptions):
     verify: bool | None
     verify_label: Sequence[tuple[str, str]]
     output: str
+    debug: bool
 
     def conflicts(self) -> Iterator[str]:
         yield from super().conflicts()

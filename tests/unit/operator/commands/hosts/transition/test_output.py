@@ -13,8 +13,9 @@ from dpu_operator.hosts.plan.steps import pod_status
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
+from dpu_shared.errors import UserError
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, pod
-from tests.unit.operator.test_cli import CONFIG, is_error_with_hint
+from tests.unit.operator.test_cli import CONFIG, is_error_with_hint, run
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import workers
 
@@ -209,3 +210,15 @@ def test_unknown_node_is_an_error(world, command, verb):
 )
 def test_invalid_command_line(command, words, message):
     assert message in command(*words, code=2).err
+
+
+@pytest.mark.parametrize("options", [[], ["--debug"]])
+def test_debug_shows_the_error_that_stopped_a_rollout(world, command, capsys, monkeypatch, options):
+    async def failing_run(*_):
+        raise UserError("Access was denied.", "Log in again.")
+
+    monkeypatch.setattr(command_loop.Rollout, "run", failing_run)
+    clusters = ("--tenant-kubeconfig=tenant", "--infra-kubeconfig=infra")
+    code, _, err = run(capsys, *options, "hosts", "hand-over", HOST, "--yes", *clusters)
+    assert code == 1
+    assert ("in failing_run" in err) == bool(options)
