@@ -121,8 +121,9 @@ def token_key_id(token: str) -> str:
 def _token_part(token: str, index: int) -> dict[str, Any]:
     parts = token.split(".")
     part = parts[index] if len(parts) == 3 else ""
+    part = part.replace("-", "+").replace("_", "/")  # Python 3.15 deprecates + and / in `urlsafe_b64decode`
     try:
-        fields = json.loads(base64.urlsafe_b64decode(part + "=" * (-len(part) % 4)))
+        fields = json.loads(base64.b64decode(part + "=" * (-len(part) % 4)))
     except (ValueError, RecursionError):
         return {}
     return fields if isinstance(fields, dict) else {}

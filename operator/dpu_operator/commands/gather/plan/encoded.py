@@ -108,9 +108,10 @@ def _data_url(match: re.Match[str], inner: Callable[[bytes], bytes | None]) -> s
 def _changed_base64(found: str, inner: Callable[[bytes], bytes | None]) -> str | None:
     """Return the redacted base64, or None if it is unchanged or is not valid base64."""
     for_urls = "-" in found or "_" in found
-    bare = found.rstrip("=")
+    # A match may mix both alphabets, which Python 3.15 deprecates for `altchars`.
+    bare = found.rstrip("=").replace("-", "+").replace("_", "/")
     try:
-        raw = base64.b64decode(bare + "=" * (-len(bare) % 4), b"-_" if for_urls else None, validate=True)
+        raw = base64.b64decode(bare + "=" * (-len(bare) % 4), validate=True)
     except (binascii.Error, ValueError):
         return None
     after = inner(raw)
