@@ -193,7 +193,7 @@ class Stage:
         await until(what, every=0.002, on_timeout=describe)
 
     async def quiet(self, seconds=0.06):
-        """Wait briefly, so that an unwanted action has time to occur."""
+        """Let virtual time pass. The operator finishes all work that is due by then, wanted or not."""
         await asyncio.sleep(seconds)
 
     async def settled(self):

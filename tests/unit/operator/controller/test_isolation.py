@@ -143,12 +143,12 @@ async def test_last_change_is_copied_after_throttling(monkeypatch):
         await stage.until(lambda: copied(stage).strip() == "39" and stage.condition(SYNCED) == ("True", "Synced"))
 
 
-def test_planning_is_delayed_after_a_burst():
+async def test_planning_is_delayed_after_a_burst():
     balances = throttle.Throttle()
     balances.charge_planning(throttle.PLANNING_BURST - 1)
     assert balances.delay == 0
     balances.charge_planning(3)
-    assert balances.delay == pytest.approx(2 / throttle.PLANNING_SHARE, rel=0.5)
+    assert balances.delay == pytest.approx(2 / throttle.PLANNING_SHARE)
 
 
 async def test_failed_plan_shows_in_the_status_until_it_succeeds(monkeypatch):
