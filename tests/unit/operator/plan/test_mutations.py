@@ -3,7 +3,6 @@
 import copy
 import dataclasses
 import random
-import time
 
 import pytest
 from hypothesis import settings
@@ -15,6 +14,7 @@ from dpu_operator.model.planned import Apply, Delete, Truth
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan import plan
 from dpu_operator.plan.tenant import ovnkube_conf
+from tests.clocks import cpu_seconds
 from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.plan.ovnkube import release_tenants
 from tests.unit.operator.plan.worlds import example_infra, has_problem_and_hint
@@ -296,9 +296,7 @@ def test_long_value_does_not_take_quadratic_time(key, name, before, piece):
         obj = copy.deepcopy(TENANTS["4.20"].object(key))
         obj["data"][name] = before + piece * (length // len(piece)) + obj["data"][name]
         objects = {**TENANTS["4.20"].objects, key: Seen(Visibility.PRESENT, obj)}
-        began = time.process_time()
-        plan(INFRA, dataclasses.replace(TENANTS["4.20"], objects=objects), tree=TREE)
-        return time.process_time() - began
+        return cpu_seconds(lambda: plan(INFRA, dataclasses.replace(TENANTS["4.20"], objects=objects), tree=TREE))
 
     longest = ovnkube_conf.LONGEST * 3 // 4
     # Each length is new, because parsed values are cached.

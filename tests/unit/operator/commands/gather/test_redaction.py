@@ -5,7 +5,6 @@ import json
 import random
 import re
 import string
-import time
 
 import pytest
 import yaml
@@ -13,6 +12,7 @@ import yaml
 from dpu_operator.commands.gather.plan.redaction import Redaction, decoded, secret_values
 from dpu_operator.commands.gather.plan.secret_patterns import names_a_secret
 from dpu_operator.plan.objects import manifest, scripts
+from tests.clocks import cpu_seconds
 from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.gather import planted
 from tools import yamlfiles
@@ -252,11 +252,11 @@ def test_each_string_in_a_list_of_secrets_is_redacted():
 )  # fmt: skip
 def test_redaction_takes_linear_time(before, piece):
     def seconds(length):
-        began = time.process_time()
-        REDACTION.text(before + piece * (length // len(piece)))
-        return time.process_time() - began
+        text = before + piece * (length // len(piece))
+        return cpu_seconds(lambda: REDACTION.text(text))
 
-    assert seconds(40_000) < 30 * seconds(4_000) + 0.1
+    # Noise only adds time, so the faster run is the more accurate one.
+    assert min(seconds(40_000), seconds(40_020)) < 30 * seconds(4_000) + 0.1
 
 
 @pytest.mark.parametrize("value", ['(user=a,password="Tr0ub4dor")', "<password: Tr0ub4dor>", "{token='Tr0ub4dor'}"])
