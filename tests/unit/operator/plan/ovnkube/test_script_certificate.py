@@ -40,9 +40,16 @@ def waiting(box):
         stop(process)
 
 
+def deliver(box, requested):
+    """Write the certificate atomically, because the script may read it at any moment."""
+    fresh = box.folder / "issued.new"
+    fresh.write_text(issue(requested, TOMORROW))
+    fresh.rename(box.certs / "issued.crt")
+
+
 def obtain(box):
     with waiting(box) as requested:
-        (box.certs / "issued.crt").write_text(issue(requested, TOMORROW))
+        deliver(box, requested)
     return requested
 
 
@@ -82,6 +89,6 @@ def test_long_wait_passes_the_probe_and_ends_with_a_restart(box):
     box.env["LONG_WAIT_SECONDS"] = "0"
     with waiting(box) as requested:
         eventually(lambda: box.run(*box.script("probe.sh", "ovnkube-alive"))[0] == 0, "the probe to pass")
-        (box.certs / "issued.crt").write_text(issue(requested, TOMORROW))
+        deliver(box, requested)
     assert box.calls("ovnkube") == []
     assert (box.run()[0], len(box.calls("ovnkube"))) == (0, 1)

@@ -111,6 +111,7 @@ class Box:
     def environment(self):
         return {
             "K8S_NODE": "dpu-0",
+            "STOP_SECONDS": "0.3",
             **self.env,
             "PATH": f"{self.stubs}:{os.environ['PATH']}",
             "STUBS": str(self.stubs),
@@ -126,7 +127,6 @@ class Box:
             "KUBECONFIG_FILE": str(self.kubeconfig),
             "OVN_CTL": str(self.stubs / "ovn-ctl"),
             "POLL_SECONDS": "0.1",
-            "STOP_SECONDS": "0.3",
         }
 
     def start(self, *command):
@@ -156,11 +156,12 @@ class Box:
 
 
 def stop(process):
-    """Kill the process and all of its children."""
-    if process.stdout is not None and not process.stdout.closed:
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        process.communicate()
+    """Kill the process and all of its children, and return the output that has not been read."""
+    if process.stdout is None or process.stdout.closed:
+        return ""
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
+    return process.communicate()[0]
 
 
 @pytest.fixture
@@ -339,6 +340,7 @@ IGNORE_SIGTERM = 'trap "" TERM\n' + RUN_FOREVER
 
 @pytest.mark.parametrize("change", exhaustive_except(["node", "ip", "gone", "kubeconfig"], "node"))
 def test_changed_input_restarts_ovnkube(interconnect, change):
+    interconnect.env["STOP_SECONDS"] = "600"  # SIGKILL must not overtake the program's handler
     interconnect.fake("ovnkube", run=LINGER)
     process = interconnect.start()
     try:
@@ -354,14 +356,18 @@ def test_changed_input_restarts_ovnkube(interconnect, change):
                 (interconnect.env_dir / "dpu-0").unlink()
             case "kubeconfig":
                 interconnect.kubeconfig.write_text("two", encoding="utf-8")
-        out, _ = process.communicate(timeout=60)
+        process.wait(60)
     finally:
-        stop(process)
+        out = stop(process)
     assert "has changed" in out
     assert "stopped" in interconnect.calls_file.read_text(encoding="utf-8"), "ovnkube was not signalled to stop"
 
 
 def test_change_during_startup_is_not_missed(interconnect):
+    # Delay the first poll, which would stop a slow ovnkube before it has recorded its arguments.
+    sleep = interconnect.stubs / "sleep"
+    sleep.write_text('#!/bin/bash\nuntil grep -q lingers "$CALLS"; do /bin/sleep 0.02; done\nexec /bin/sleep "$@"\n')
+    sleep.chmod(0o755)
     interconnect.fake("ovs-vsctl", run='printf "TENANT_K8S_NODE=dpu-host-9\\n" >"$ENV_DIR/dpu-0"')
     interconnect.fake("ovnkube", run=LINGER)
     process = interconnect.start()
@@ -650,7 +656,8 @@ def test_the_mapping_is_waited_for(tmp_path):
     box = Box(tmp_path, planned(), "wait-for-mapping")
     process = box.start()
     try:
-        time.sleep(0.5)
+        eventually((box.folder / "waiting").exists)
+        time.sleep(0.3)  # three of the script's polls
         assert process.poll() is None
         box.maps()
         out, _ = process.communicate(timeout=60)
