@@ -56,6 +56,8 @@ class LoopTiming:
     task_retry: float = 5.0
     grace: float = 3.0
     """How long a running step may take to finish at shutdown."""
+    close: float = 1.0
+    """How long closing the watches and the database connection may take after that."""
     hang: float = HEARTBEAT_LIMIT
 
 
@@ -181,7 +183,7 @@ class Daemon(Agent):
         idle = not self._worker.busy
         if idle:
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._worker.call(self._close), 1)
+                await asyncio.wait_for(self._worker.call(self._close), self._pace.close)
         else:
             _log.warning("A call into the machine is still running; exiting without waiting for it.")
         tasks[0].cancel()

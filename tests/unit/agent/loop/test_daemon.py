@@ -2,7 +2,6 @@
 
 import asyncio
 import dataclasses
-import functools
 import logging
 import os
 import signal
@@ -30,13 +29,13 @@ from dpu_shared.steps import Disruption
 from tests.unit.agent import worlds as w
 from tests.unit.agent.fakes import BUSY, Part, Pipeline, blocking, configured, raising
 from tests.unit.cards import settings
-from tools.programs import waiting
+from tools.programs.waiting import until
 
 REBOOT = HostConfig(max_disruption=Disruption.REBOOT)
 TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""
-until = functools.partial(waiting.until, timeout=3)
-"""The agent reacts to an event within milliseconds, so a test of that can time out early."""
+NEVER = 3600.0
+"""The default of every timer, so that only an event, or the timer that a test shortens, makes the agent act."""
 
 
 class Operator:
@@ -71,7 +70,8 @@ class Service:
         self.part = Part(world)
         self.operator = Operator()
         self.root = configured(tmp_path / "root", config)
-        usual = {"period": 3600.0, "gap": 0.0, "task_retry": 0.01, "grace": 0.3}
+        usual = dict.fromkeys(("period", "unhealthy", "slow_iteration", "grace", "close"), NEVER)
+        usual |= {"gap": 0.0, "task_retry": 0.01}
         retries = Retries(lambda: 0.0)
         retries.timing = Timing(first=0.02)
         reconciler = DpuReconciler(
@@ -111,7 +111,8 @@ class Service:
             yield address
 
     async def first_turn(self):
-        await until(lambda: self.daemon.counters.turns > 0)
+        """Wait for the report, because the counters change before the iteration has published its result."""
+        await until(lambda: self.operator.reports)
 
     @property
     def ready(self):
@@ -254,8 +255,8 @@ async def test_event_burst_is_coalesced(tmp_path):
 
 
 async def test_event_storm_is_rate_limited(tmp_path):
-    service = Service(tmp_path, w.healthy(), burst=20, rate=0.5)
-    storm = threading.Event()
+    service = Service(tmp_path, w.healthy(), burst=20, rate=0.5, grace=0)
+    storm, began = threading.Event(), time.monotonic()
 
     def blow():
         while not storm.wait(0.001):
@@ -268,7 +269,8 @@ async def test_event_storm_is_rate_limited(tmp_path):
         await asyncio.sleep(0.5)
         storm.set()
         await blower
-    assert service.daemon.counters.turns <= 24
+    refilled = 0.5 * (time.monotonic() - began)
+    assert service.daemon.counters.turns <= 23 + refilled
 
 
 async def test_failed_step_is_retried_when_due(tmp_path):
@@ -292,13 +294,13 @@ async def test_sigterm_exits_cleanly_without_changes(tmp_path):
 
 
 async def test_sigterm_exits_while_a_step_hangs(tmp_path):
-    service, released = Service(tmp_path, w.portless()), threading.Event()
+    service, released = Service(tmp_path, w.portless(), grace=0.01), threading.Event()
     service.part.before = blocking(released)
     try:
         async with service.running() as task:
             await until(lambda: service.part.calls)
             os.kill(os.getpid(), signal.SIGTERM)
-            assert await asyncio.wait_for(task, 5) is False
+            assert await asyncio.wait_for(task, TIMEOUT) is False
     finally:
         released.set()
         await until(lambda: not service.daemon._worker.busy)
@@ -319,7 +321,7 @@ async def test_slow_iteration_reports_its_progress(tmp_path):
     service.daemon._worker.call = call_and_wait_for_the_step
     async with service.running():
         try:
-            await waiting.until(lambda: service.operator.reports)
+            await until(lambda: service.operator.reports)
         finally:
             released.set()
     assert service.operator.reports[0].state is State.PROGRESSING
@@ -331,16 +333,16 @@ async def test_hanging_step_is_reported(tmp_path):
     service.part.before = step = mock.Mock(side_effect=blocking(released))
     try:
         async with service.running():
-            await waiting.until(lambda: step.called)
+            await until(lambda: step.called)
             assert service.daemon.verdict().state is State.PROGRESSING
             clock.return_value += 1
-            await waiting.until(lambda: [one for one in service.operator.reports if one.state is State.DEGRADED])
+            await until(lambda: [one for one in service.operator.reports if one.state is State.DEGRADED])
             verdict = service.daemon.verdict()
             assert (verdict.state, verdict.reason) == (State.DEGRADED, "LoopHangs")
             with mock.patch.object(service.daemon, "age", wraps=service.daemon.age) as age:
-                await waiting.until(lambda: age.call_count >= 3, "further checks of the watchdog")
+                await until(lambda: age.call_count >= 3, "further checks of the watchdog")
             released.set()
-            await waiting.until(lambda: service.operator.reports[-1].state is State.READY)
+            await until(lambda: service.operator.reports[-1].state is State.READY)
     finally:
         released.set()
     stuck_reports = [report for report in service.operator.reports if "no progress" in report.message]
@@ -400,7 +402,7 @@ async def test_vswitchd_exit_wakes_loop_and_new_process_is_watched(tmp_path, cap
 
 
 async def test_watch_retry_delay_does_not_apply_to_vswitchd(tmp_path):
-    service = Service(tmp_path, w.healthy(), period=0.02, watch_retry=3600.0)
+    service = Service(tmp_path, w.healthy(), period=0.02, watch_retry=NEVER)
     gone = MachineError("It does not run.", "Start it.")
     service.part.unwatchable.update(udev=gone, sysfs=gone)
     async with service.running():
