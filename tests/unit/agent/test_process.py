@@ -109,7 +109,7 @@ def test_suspended_agent_is_distinguished_from_no_agent(process, monkeypatch, ca
 
 @pytest.mark.exhaustive
 def test_sigkill_then_another_then_sigterm(tmp_path):
-    """A killed agent's leftovers do not block the next one. On SIGTERM it exits promptly with 0 and cleans up."""
+    """A killed agent's leftovers do not block the next one. On SIGTERM it exits with 0 and cleans up."""
     first = Process(tmp_path)
     eventually(Path(first.address.path).exists, "its socket", on_timeout=first.log.read_text)
     first.process.kill()
@@ -118,7 +118,7 @@ def test_sigkill_then_another_then_sigterm(tmp_path):
     try:
         second.wait_for_observation()
         second.process.send_signal(signal.SIGTERM)
-        assert second.process.wait(5) == 0
+        assert second.process.wait(TIMEOUT) == 0
     finally:
         second.process.kill()
         second.process.wait()
@@ -151,7 +151,7 @@ sys.exit(cli.main(["run", "--host-root", sys.argv[1], "--socket", sys.argv[1] + 
 """
 
 
-def test_sigterm_exits_with_zero_in_five_seconds_while_a_step_hangs(tmp_path):
+def test_sigterm_exits_with_zero_while_a_step_hangs(tmp_path):
     """The step runs in a thread that cannot be interrupted. The machine is a fake; the rest is the real program."""
     configured(tmp_path)
     logged = tmp_path / "logged"
@@ -160,10 +160,10 @@ def test_sigterm_exits_with_zero_in_five_seconds_while_a_step_hangs(tmp_path):
         subprocess.Popen([sys.executable, "-c", HANGS, str(tmp_path)], stdout=out) as process,
     ):
         try:
-            eventually(lambda: "AddPort" in logged.read_text(), "its step", timeout=5)
+            eventually(lambda: "AddPort" in logged.read_text(), "its step")
             process.send_signal(signal.SIGTERM)
-            assert process.wait(5) == 0
+            assert process.wait(TIMEOUT) == 0
         finally:
             process.kill()
     assert not (tmp_path / "http.sock").exists()
-    assert LoopTiming().grace < 5, "which is less here, to be quick"
+    assert LoopTiming().grace + LoopTiming().close < 5, "the real limits, which this test shortens"

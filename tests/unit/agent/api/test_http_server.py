@@ -26,6 +26,7 @@ from dpu_agent.model.observation import Observation
 from dpu_shared.errors import UserError
 from tests.unit.agent import worlds as w
 from tests.unit.agent.api.test_endpoints import Agent
+from tools.programs.ports import free_port
 from tools.programs.waiting import eventually
 
 TIMEOUT = 60.0
@@ -74,10 +75,10 @@ def responds(address):
     return True
 
 
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+@pytest.fixture(autouse=True)
+def long_connection_lifetime(monkeypatch):
+    """A slow client must not be disconnected, and no test may pass because it was."""
+    monkeypatch.setattr(http_server, "_SECONDS", 10 * TIMEOUT)
 
 
 @pytest.fixture(scope="module")
@@ -157,12 +158,12 @@ def test_serves_200_concurrent_clients(server):
 def test_incomplete_request_is_disconnected(server, monkeypatch, opening):
     monkeypatch.setattr(http_server, "_SECONDS", 0.3)
     with connect(server.address) as client:
-        client.sendall(opening)
+        with contextlib.suppress(ConnectionError):  # the time may be up already
+            client.sendall(opening)
         assert ended(client)
 
 
-def test_clients_that_never_read_do_not_block_others(server, agent, monkeypatch):
-    monkeypatch.setattr(http_server, "_SECONDS", 600.0)
+def test_clients_that_never_read_do_not_block_others(server, agent):
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     with contextlib.ExitStack() as stack:
         for _ in range(100):
@@ -179,7 +180,6 @@ def test_clients_that_never_read_do_not_block_others(server, agent, monkeypatch)
 
 def test_excess_connections_are_closed(server, monkeypatch):
     monkeypatch.setattr(http_server, "_MAX_CONNECTIONS", 20)
-    monkeypatch.setattr(http_server, "_SECONDS", 600.0)
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(connect(server.address)) for _ in range(40)]
         assert ended(clients[-1])

@@ -119,6 +119,7 @@ def test_hung_reading_blocks_nothing_and_is_not_started_again(bench):
     try:
         bench.read(after=10, wait=0)
         eventually(lambda: calls and bench.monitor.latest(bench.world).flows == Flows(2, 2), "both queries")
+        eventually(lambda: not bench.monitor._flows.running, "the thread that counted the flows to exit")
         found = bench.read(after=10)
         assert (found.card_age, found.flows_age, calls) == (20, 0, [1])
     finally:

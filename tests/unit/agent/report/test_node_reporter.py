@@ -152,6 +152,8 @@ def sent(monkeypatch, operator_annotations):
 
     monkeypatch.setattr(NodePatcher, "send", send)
     monkeypatch.setattr("dpu_agent.report.kubelet.read", lambda root, kubeconfig: None)
+    # A writer that outlived its task would add to the notes later.
+    monkeypatch.setattr("dpu_agent.report.node_reporter.STOP_TIMEOUT", 60)
     return notes
 
 
@@ -170,6 +172,7 @@ async def written(reporter, sent):
 
 async def test_timestamp_uses_the_clock_at_write_time(sent, monkeypatch):
     """A BlueField boots with its clock in the past. The report is built before the clock is set, and sent after."""
+    began = time.monotonic()
     reporter = NodeReporter(Path("/"))
     reporter.submit(dataclasses.replace(READY, time=None))
 
@@ -182,7 +185,8 @@ async def test_timestamp_uses_the_clock_at_write_time(sent, monkeypatch):
         "dpu_agent.report.node_reporter.dt", types.SimpleNamespace(datetime=Set, UTC=dt.UTC, timedelta=dt.timedelta)
     )
     await written(reporter, sent)
-    assert sent[0]["dpu.openshift.io/agent-time"].startswith("2031-05-06T07:08:0")
+    age = Set.now(dt.UTC) - dt.datetime.fromisoformat(sent[0]["dpu.openshift.io/agent-time"])
+    assert 0 <= age.total_seconds() <= time.monotonic() - began + 1  # the timestamp has whole seconds
 
 
 async def test_heartbeat_has_time_of_newest_observation(sent, monkeypatch):
