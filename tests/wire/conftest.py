@@ -21,6 +21,7 @@ from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import Broken, Changed, Listed, ListWatch
 from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import Ref
+from tests.clocks import virtual_time  # noqa: F401 - a fixture
 from tests.wire.server import TIMEOUT, Server
 from tools.lab.cluster.pki import Authority, Pair
 from tools.programs.waiting import until
@@ -79,10 +80,8 @@ def server_context(certificates, tmp_path_factory):
 
 @pytest_asyncio.fixture
 async def server(server_context):
-    made = Server(server_context)
-    await made.start()
-    yield made
-    await made.stop()
+    async with Server(server_context).running() as made:
+        yield made
 
 
 @pytest.fixture
@@ -97,6 +96,7 @@ def request_timeout():
 
 
 SHORT_TIMEOUT = pytest.mark.parametrize("request_timeout", [0.4])
+"""Use it with `virtual_time`, or a healthy request may time out too."""
 
 
 @pytest_asyncio.fixture

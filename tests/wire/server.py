@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+from tools.programs.ports import reserved_port
 from tools.programs.tcp_server import TcpServer
 from tools.programs.waiting import until
 
@@ -122,6 +123,16 @@ class Server:
     @property
     def watches(self):
         return [request for request in self.requests if request.is_watch]
+
+    @contextlib.asynccontextmanager
+    async def running(self):
+        """Serve on a port that no other process can take while a test has stopped the server."""
+        with reserved_port() as self.port:
+            await self.start()
+            try:
+                yield self
+            finally:
+                await self.stop()
 
     async def start(self):
         """Start listening. A restart reuses the same port."""

@@ -17,6 +17,8 @@ from dpu_operator.model.kinds import CONFIG_MAP
 from tests.wire.server import TIMEOUT, config_map
 from tests.wire.test_client import responding
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 
 @pytest.fixture
 def violations():

@@ -22,6 +22,8 @@ from dpu_operator.model.objects import Ref
 from tests.wire.conftest import SHORT_TIMEOUT, TOKEN
 from tests.wire.server import config_map, hang, refusing
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 HERE = Ref(CONFIG_MAP, "tenant", "ovn-ca")
 
 

@@ -14,6 +14,7 @@ from dpu_agent.dpu.datapath import KEPT, VswitchdDatapath
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Flows
 from dpu_shared.card_report import FlowCounts, HostFlows
+from tests.wire.server import TIMEOUT
 from tools.programs.waiting import eventually
 
 FLOWS = """\
@@ -26,6 +27,10 @@ offloaded:yes, dp:tc, actions:c1pf0vf1
 ufid:4, recirc_id(0),in_port(c1pf0vf0),eth(),eth_type(0x0800), packets:9, bytes:9, used:0.1s, \
 dp:tc, actions:set(tunnel(tun_id=0x1,dst=192.0.2.1)),genev_sys_6081
 """  # fmt: skip
+
+
+def connect(folder, **options):
+    return VswitchdDatapath(folder, timeout=TIMEOUT, **options)
 
 
 @contextmanager
@@ -54,7 +59,7 @@ def vswitchd(folder, response):
             yield requests
         finally:
             server.shutdown(socket.SHUT_RDWR)
-            thread.join(10)
+            thread.join(TIMEOUT)
 
 
 def result(text):
@@ -63,21 +68,21 @@ def result(text):
 
 def test_only_uplink_and_tunnel_flows_are_counted(tmp_path):
     with vswitchd(tmp_path, result(FLOWS)) as requests:
-        assert VswitchdDatapath(tmp_path).flows("bond0") == Flows(total=3, offloaded=1, on_wire=1)
-        assert VswitchdDatapath(tmp_path).flows("p0") == Flows(total=1, offloaded=0)
+        assert connect(tmp_path).flows("bond0") == Flows(total=3, offloaded=1, on_wire=1)
+        assert connect(tmp_path).flows("p0") == Flows(total=1, offloaded=0)
     assert {(each["method"], *each["params"]) for each in requests} == {("dpctl/dump-flows", "--more", "--names")}
 
 
 def test_directions_leave_out_the_dpus_own_flows(tmp_path):
     own = "in_port(br-ex),eth(), offloaded:yes, dp:tc, actions:bond0\nin_port(bond0),eth(), dp:ovs, actions:br-ex\n"
     with vswitchd(tmp_path, result(FLOWS + own)):
-        found = VswitchdDatapath(tmp_path).recount("bond0", "br-ex")
+        found = connect(tmp_path).recount("bond0", "br-ex")
     assert found == Flows(5, 2, on_wire=2, of_host=HostFlows(inbound=FlowCounts(1, 1), outbound=FlowCounts(2, 0)))
 
 
 def test_empty_datapath_has_no_flows(tmp_path):
     with vswitchd(tmp_path, result("")):
-        assert VswitchdDatapath(tmp_path).flows("p0") == Flows(0, 0)
+        assert connect(tmp_path).flows("p0") == Flows(0, 0)
 
 
 @pytest.mark.exhaustive
@@ -85,7 +90,7 @@ def test_dump_is_counted_without_being_kept(tmp_path):
     with vswitchd(tmp_path, result(FLOWS * 4000)):
         tracemalloc.start()
         try:
-            assert VswitchdDatapath(tmp_path).recount("bond0", "br-ex").total == 12000
+            assert connect(tmp_path).recount("bond0", "br-ex").total == 12000
             assert tracemalloc.get_traced_memory()[1] < len(FLOWS) * 4000 / 3
         finally:
             tracemalloc.stop()
@@ -94,7 +99,7 @@ def test_dump_is_counted_without_being_kept(tmp_path):
 def test_response_is_cached_for_a_while(tmp_path):
     now = [0.0]
     with vswitchd(tmp_path, result(FLOWS)) as requests:
-        part = VswitchdDatapath(tmp_path, clock=lambda: now[0])
+        part = connect(tmp_path, clock=lambda: now[0])
         assert part.flows("bond0") == part.flows("bond0")
         assert len(requests) == 1
         now[0] += KEPT
@@ -109,18 +114,18 @@ def test_response_is_cached_for_a_while(tmp_path):
 )
 def test_invalid_response_is_an_error(tmp_path, response):
     with vswitchd(tmp_path, response), pytest.raises(MachineError):
-        VswitchdDatapath(tmp_path, timeout=1).flows("p0")
+        connect(tmp_path).flows("p0")
 
 
 def test_missing_vswitchd_is_an_error(tmp_path):
     with pytest.raises(MachineError, match="Cannot query"):
-        VswitchdDatapath(tmp_path).flows("p0")
+        connect(tmp_path).flows("p0")
 
 
 def test_frozen_vswitchd_fails_the_ping_until_it_responds(tmp_path, monkeypatch):
     monkeypatch.setattr(datapath, "PING_SECONDS", 0.05)
     (tmp_path / "ovs-vswitchd.pid").write_text("812\n")
-    part = VswitchdDatapath(tmp_path)
+    part = connect(tmp_path)
     with socket.socket(socket.AF_UNIX) as server:
         server.bind(str(tmp_path / "ovs-vswitchd.812.ctl"))
         server.listen()
@@ -138,7 +143,7 @@ def test_frozen_vswitchd_fails_the_ping_until_it_responds(tmp_path, monkeypatch)
 def test_successful_ping_is_trusted_for_a_while(tmp_path):
     now = [0.0]
     with vswitchd(tmp_path, result("3.5.0")) as requests:
-        part = VswitchdDatapath(tmp_path, clock=lambda: now[0])
+        part = connect(tmp_path, clock=lambda: now[0])
         part.ping()
         part.ping()
         assert len(requests) == 1
@@ -151,7 +156,7 @@ def test_successful_ping_is_trusted_for_a_while(tmp_path):
 def test_netdev_is_released_by_its_number(tmp_path, netdev, deleted):
     shown = "system@ovs-system:\n  flows: 0\n  port 0: ovs-system (internal)\n  port 3: renamed2\n  port 13: renamed\n"
     with vswitchd(tmp_path, result(shown)) as requests:
-        VswitchdDatapath(tmp_path).release(netdev)
+        connect(tmp_path).release(netdev)
     assert [each["params"] for each in requests if each["method"] == "dpctl/del-if"] == deleted
 
 
@@ -161,7 +166,7 @@ def test_netdev_is_released_by_its_number(tmp_path, netdev, deleted):
 )
 def test_failed_release_is_reported(tmp_path, response, text):
     with vswitchd(tmp_path, response), pytest.raises(MachineError, match=text):
-        VswitchdDatapath(tmp_path).release("renamed")
+        connect(tmp_path).release("renamed")
 
 
 @pytest.mark.parametrize(
@@ -176,12 +181,12 @@ def test_failed_release_is_reported(tmp_path, response, text):
 )
 def test_flow_to_deleted_netdev_is_dead(tmp_path, ending, dead):
     with vswitchd(tmp_path, result(f"{FLOWS}in_port(genev_sys_6081),eth(), {ending}\n")):
-        assert VswitchdDatapath(tmp_path).dead_flows({"p0": 3}) == dead
+        assert connect(tmp_path).dead_flows({"p0": 3}) == dead
 
 
 def test_dead_flows_are_recounted_only_after_replacement_or_purge(tmp_path):
     now = [0.0]
-    part = VswitchdDatapath(tmp_path, clock=lambda: now[0])
+    part = connect(tmp_path, clock=lambda: now[0])
     with vswitchd(tmp_path, result(FLOWS)) as requests:
         for vfs, dumps in (({}, 1), ({"vf0": 7}, 1), ({}, 1), ({"vf0": 7}, 1), ({}, 1), ({"vf0": 8}, 2)):
             now[0] += KEPT
@@ -194,7 +199,7 @@ def test_dead_flows_are_recounted_only_after_replacement_or_purge(tmp_path):
 @pytest.mark.parametrize(("response", "dead"), [(b"", None), (result("eth(), dp:tc, actions:ovs-system\n"), 1)])
 def test_failed_or_positive_count_is_repeated_with_backoff(tmp_path, response, dead):
     now = [0]
-    part = VswitchdDatapath(tmp_path, clock=lambda: now[0])
+    part = connect(tmp_path, clock=lambda: now[0])
     with vswitchd(tmp_path, response) as requests:
         for now[0] in range(60):
             assert part.dead_flows({"p0": 3}) == dead

@@ -33,6 +33,8 @@ Boot = Callable[..., Kernel]
 @pytest.fixture
 def boot(monkeypatch):
     """Return a factory for fake kernels with a given devlink response, and check that all sockets get closed."""
+    monkeypatch.setattr(devlink, "GET_SECONDS", TIMEOUT)
+    monkeypatch.setattr(devlink, "SET_SECONDS", TIMEOUT)
     running = []
 
     def booted(response=None, *, known=True):

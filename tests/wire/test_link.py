@@ -13,6 +13,8 @@ from dpu_operator.model.clusters import LinkState
 from tests.wire.conftest import SHORT_TIMEOUT, TOKEN, WatchRecorder
 from tests.wire.server import config_map, hang, refusing
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 
 async def test_dead_server_gets_one_attempt_at_a_time(server, recorder):
     server.hang_up = True
@@ -72,13 +74,14 @@ async def test_one_broken_stream_keeps_the_link_up(server, recorder):
 async def test_link_goes_down_and_recovers(server, recorder):
     recorder.watch()
     await server.until(lambda: len(server.streams) == 1)
+    stopped = dt.datetime.now(dt.UTC)
     await server.stop()
     await recorder.until(lambda: recorder.gate.link.state is LinkState.DOWN)
     down = recorder.gate.link
     assert down.message == "connection refused"
     assert down.server == "api"
     assert down.since is not None
-    assert dt.datetime.now(dt.UTC) - down.since < dt.timedelta(seconds=5)
+    assert stopped <= down.since <= dt.datetime.now(dt.UTC)
     await server.start()
     await recorder.until(lambda: recorder.gate.link.state is LinkState.UP)
     assert recorder.gate.link.since is not None

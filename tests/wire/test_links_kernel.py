@@ -19,6 +19,8 @@ from pyroute2 import IPRoute
 from dpu_agent.dpu.netlink.links import KernelLinks
 from dpu_agent.machine import MachineError
 
+sys.modules[KernelLinks.__module__].SECONDS = 60  # a busy machine is not a hung kernel
+
 def index(name):
     return kernel.link_lookup(ifname=name)[0]
 

@@ -15,6 +15,8 @@ from dpu_operator.model.kinds import CONFIG_MAP
 from tests.wire.conftest import SHORT_TIMEOUT
 from tests.wire.server import bookmark, config_map, hang, refusing
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 
 async def watching(server, recorder, count=1):
     """Start a list-watch, and wait for its list and its open stream."""

@@ -25,7 +25,7 @@ from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.matrix import exhaustive_except
 from tests.wire.conftest import TOKEN
-from tests.wire.server import Server, hang, refusing
+from tests.wire.server import TIMEOUT, Server, hang, refusing
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.cluster.pki import Pair
 from tools.lab.kubelet import KubeletFiles
@@ -56,10 +56,8 @@ class Nodes(Server):
 
 @pytest_asyncio.fixture
 async def server(server_context):
-    made = Nodes(server_context)
-    await made.start()
-    yield made
-    await made.stop()
+    async with Nodes(server_context).running() as made:
+        yield made
 
 
 @pytest.fixture
@@ -71,7 +69,7 @@ def files(server, certificates, tmp_path):
 
 
 @contextlib.asynccontextmanager
-async def running(files, wake=None, *, timeout=3.0, **pacing):
+async def running(files, wake=None, *, timeout=TIMEOUT, **pacing):
     made = NodeReporter(files.root, pacing=dataclasses.replace(QUICK, **pacing), timeout=timeout)
     task = asyncio.create_task(made.run(wake))
     try:
@@ -158,11 +156,10 @@ async def test_retry_after_header_is_parsed(server, files):
 
 async def test_reporter_honours_retry_after(server, reporter):
     server.on_other.append(refusing(429, "TooManyRequests", headers={"Retry-After": "0.3"}))
-    reporter.submit(READY)
-    await until(lambda: reporter.status.failures)
     began = time.monotonic()
+    reporter.submit(READY)
     await until(lambda: server.state == "Ready")
-    assert time.monotonic() - began > 0.2  # without Retry-After, the next attempt is due after 0.02 s
+    assert time.monotonic() - began >= 0.3  # without Retry-After, the next attempt is due after 0.02 s
     assert len(server.requests) == 2
 
 
@@ -238,6 +235,11 @@ async def trickle(exchange):
         await asyncio.sleep(0.05)
 
 
+def choose_timeout(behaviour):
+    """Return a short timeout only if the response never ends. Otherwise it could hide the expected error."""
+    return 0.4 if behaviour in (hang, trickle, not_yet) else TIMEOUT
+
+
 GARBAGE = {
     "words": (html_page, "is not the patched Node"),
     "another node": (another_node, "is not the patched Node"),
@@ -266,7 +268,7 @@ GARBAGE = {
 )
 async def test_invalid_response_is_logged_and_retried(server, files, behaviour, message, caplog):
     server.on_other.extend([behaviour, behaviour])
-    async with running(files, timeout=0.4) as reporter:
+    async with running(files, timeout=choose_timeout(behaviour)) as reporter:
         reporter.submit(READY)
         await until(lambda: server.state == "Ready")
         await until(lambda: not reporter.status.failures)
@@ -280,6 +282,7 @@ async def test_hang_before_tls_times_out(files, certificates):
         url = f"https://127.0.0.1:{silent.sockets[0].getsockname()[1]}"
         files.join(Access(url, certificates.authority.cert, certificates.authority.node(NODE)))
         assert "did not respond in time" in (await refusal(files, timeout=0.4)).message
+        await until(lambda: opened)
         for writer in opened:
             writer.close()
 
@@ -419,10 +422,11 @@ async def test_flapping_report_is_rate_limited(server, files):
         for index in range(60):
             reporter.submit(dataclasses.replace(READY, state=State.DEGRADED, message=str(index)))
             await asyncio.sleep(0.005)
-        took = time.monotonic() - began
+        await until(lambda: server.state == "Degraded")
         reporter.submit(READY)
         await until(lambda: server.state == "Ready")
-    assert 2 <= len(server.requests) <= took / 0.1 + 3
+    took = time.monotonic() - began
+    assert 2 <= len(server.requests) <= took / 0.1 + 1
 
 
 async def test_heartbeat_is_a_single_patch(server, files):
@@ -450,8 +454,8 @@ class WakeRecorder:
         self.woken = []
 
     @contextlib.asynccontextmanager
-    async def running(self):
-        async with running(self.files, self.woken.append, timeout=0.4, heartbeat=0.05) as reporter:
+    async def running(self, timeout=TIMEOUT):
+        async with running(self.files, self.woken.append, timeout=timeout, heartbeat=0.05) as reporter:
             reporter.submit(READY)
             yield reporter
 
@@ -498,7 +502,7 @@ async def test_invalid_response_leaves_drain_state_unchanged(server, files, beha
     server.annotations[node_report.HOST_DRAINED] = READY.boot_id
     recorder, many = WakeRecorder(files), [behaviour] * 1000
     server.on_other.extend(many)
-    async with recorder.running() as reporter:
+    async with recorder.running(choose_timeout(behaviour)) as reporter:
         await until(lambda: reporter.status.failures)
         assert not reporter.host_drained
         server.on_other.clear()
@@ -534,9 +538,9 @@ async def test_report_after_a_lost_response_is_resent(server, reporter):
     await until(lambda: server.state == "Ready")
 
 
-async def ended_within(task, seconds):
+async def cancel(task):
     task.cancel()
-    done, _ = await asyncio.wait([task], timeout=seconds)
+    done, _ = await asyncio.wait([task], timeout=TIMEOUT)
     assert done
 
 
@@ -546,11 +550,11 @@ async def test_cancellation_is_prompt_and_quiet(
     caplog
 ) :  # fmt: skip
     server.on_other.append(behaviour)
-    reporter = NodeReporter(files.root, timeout=60)
+    reporter = NodeReporter(files.root, timeout=10 * TIMEOUT)
     task = asyncio.create_task(reporter.run())
     reporter.submit(READY)
     await until(lambda: server.requests)
-    await ended_within(task, 5)  # the write's own timeout is 60 s
+    await cancel(task)
     assert reporter.status.failures == 0
     assert [record for record in caplog.records if record.name.startswith("dpu_agent")] == []
     await until(lambda: not [each for each in _threads() if each == "node-report"])
@@ -568,11 +572,11 @@ async def test_cancellation_during_the_handshake_is_prompt(files, certificates):
     async with silent:
         url = f"https://127.0.0.1:{silent.sockets[0].getsockname()[1]}"
         files.join(Access(url, certificates.authority.cert, certificates.authority.node(NODE)))
-        reporter = NodeReporter(files.root, timeout=60)
+        reporter = NodeReporter(files.root, timeout=10 * TIMEOUT)
         task = asyncio.create_task(reporter.run())
         reporter.submit(READY)
         await until(lambda: opened)
-        await ended_within(task, 5)
+        await cancel(task)
         await until(lambda: "node-report" not in _threads())
         for writer in opened:
             writer.close()

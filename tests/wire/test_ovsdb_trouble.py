@@ -11,6 +11,8 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
+from unittest import mock
 
 import ovs.json
 import pytest
@@ -50,12 +52,33 @@ def connect():
     yield to
     for database in made:
         database.close()
+    eventually(lambda: not threads(), "the workers to exit")  # `close` waits only as long as a call does
 
 
 @pytest.fixture
 def between(server, tmp_path):
     with relay(tmp_path / "relay.sock", server.socket) as made:
         yield made
+
+
+@contextlib.contextmanager
+def impatient(database):
+    """Shorten the timeout only for calls that must fail, so that no healthy call has to beat it."""
+    with mock.patch.object(database, "_timeout", IMPATIENCE):
+        yield
+
+
+@contextlib.contextmanager
+def timing_out_after(database, condition):
+    """Like `impatient`, but the timeout starts only when the request has made `condition` true."""
+    submit = database._worker.submit
+
+    def submit_and_wait(request):
+        submit(request)
+        eventually(condition, "the request to be sent")
+
+    with impatient(database), mock.patch.object(database._worker, "submit", submit_and_wait):
+        yield
 
 
 class Events:
@@ -154,11 +177,11 @@ def test_replaced_database_is_read_again(server, connect):
 
 
 def test_hanging_server_times_out(server, connect):
-    warm, cold = connect(server.remote, IMPATIENCE), connect(server.remote, IMPATIENCE)
+    warm, cold = connect(server.remote), connect(server.remote)
     eventually(lambda: reads(warm))
     with server.hung():
         for database in (warm, cold, warm, cold):
-            with pytest.raises(MachineError, match="ovsdb-server is not responding") as raised:
+            with impatient(database), pytest.raises(MachineError, match="ovsdb-server is not responding") as raised:
                 database.read()
             assert "systemctl status ovsdb-server" in raised.value.hint
     eventually(lambda: reads(warm) and reads(cold))
@@ -166,14 +189,20 @@ def test_hanging_server_times_out(server, connect):
 
 def test_slow_loading_is_not_a_timeout(server, connect, monkeypatch):
     """Simulates a slow core: the first messages take about nine reads, and so longer than the timeout."""
-    feed = ovs.json.Parser.feed
+    feed, now = ovs.json.Parser.feed, mock.Mock(return_value=0.0)
+    # Only parsing advances the clock, so a stall of the machine does not look like a silent server.
+    for module in ("connection", "database"):
+        monkeypatch.setattr(f"dpu_agent.dpu.ovsdb.{module}.time", SimpleNamespace(monotonic=now))
 
     def slow_feed(parser, text):
-        time.sleep(len(text) / 16_000)
+        seconds = len(text) / 80_000
+        now.return_value += seconds
+        time.sleep(seconds)
         return feed(parser, text)
 
     monkeypatch.setattr(ovs.json.Parser, "feed", slow_feed)
-    assert connect(server.remote, 1.5).read().bridges
+    assert connect(server.remote, IMPATIENCE).read().bridges
+    assert now() > IMPATIENCE
 
 
 def reads(database):
@@ -185,9 +214,9 @@ def reads(database):
 
 
 def test_change_that_timed_out_unsent_is_never_sent(server, connect):
-    database = connect(server.remote, IMPATIENCE)
+    database = connect(server.remote)
     eventually(lambda: reads(database))
-    with server.hung(), pytest.raises(MachineError) as raised:
+    with server.hung(), impatient(database), pytest.raises(MachineError) as raised:
         database.add_port("br-ex", "pf0hpf")
     assert "may or may not have succeeded" not in raised.value.message
     eventually(lambda: reads(database))
@@ -196,11 +225,11 @@ def test_change_that_timed_out_unsent_is_never_sent(server, connect):
 
 def test_late_response_leaves_the_outcome_unknown(server, between, connect):
     """Here the change does succeed, as a later read shows."""
-    late = threading.Event()
-    between.before(b'"insert"', lambda: late.wait(TIMEOUT))
-    database = connect(between.remote, IMPATIENCE)
+    sent, late = threading.Event(), threading.Event()
+    between.before(b'"insert"', lambda: (sent.set(), late.wait(TIMEOUT)))
+    database = connect(between.remote)
     eventually(lambda: reads(database))
-    with pytest.raises(MachineError) as raised:
+    with timing_out_after(database, sent.is_set), pytest.raises(MachineError) as raised:
         database.add_port("br-ex", "pf0hpf")
     late.set()
     assert raised.value.message.endswith(", so the request to add pf0hpf to br-ex may or may not have succeeded.")
@@ -285,11 +314,12 @@ def test_watch_reports_server_loss_and_recovery(server, connect):
 
 
 def test_watch_reports_recovery_after_a_timeout(server, connect):
-    database, events = connect(server.remote, IMPATIENCE), Events()
+    database, events = connect(server.remote), Events()
     database.watch(events)
     assert events.wait()
     eventually(lambda: reads(database))
-    with server.hung():
+    eventually(lambda: database._worker._steps is None, "the worker to be idle")
+    with server.hung(), timing_out_after(database, lambda: database._worker._steps):
         assert not reads(database)
         events.forget()
     assert events.wait()
@@ -390,7 +420,7 @@ def resident():
 def test_close_stops_the_thread_in_every_state(server, tmp_path):
     opened = len(list(Path("/proc/self/fd").iterdir()))
     for at in (server.remote, f"unix:{tmp_path}/none.sock"):
-        database = OvsDatabase(at, timeout=IMPATIENCE)
+        database = OvsDatabase(at, timeout=TIMEOUT)
         database.watch(Events())
         reads(database)
         database.close()
@@ -499,8 +529,8 @@ def test_invalid_response_is_an_error_until_recovery(between, connect, lie, capl
     assert raised.value.message.endswith(".")
     assert raised.value.hint.endswith(".")
     between.on_response = bytes
-    eventually(lambda: reads(database))
-    assert [bridge.name for bridge in database.read().bridges] == ["br-ex"]
+    seen = eventually(database.read, "the database to be readable", retry=(MachineError,))
+    assert [bridge.name for bridge in seen.bridges] == ["br-ex"]
     assert "Traceback" not in caplog.text
     assert len(threads()) == 1
 
@@ -545,11 +575,10 @@ def test_reconnects_back_off(between, connect):
 
     between.on_response = on_response
     database, events = connect(between.remote), Events()
+    begun = time.monotonic()
     database.watch(events)
-    eventually(lambda: between.connections >= 3)
-    begun, before = time.monotonic(), between.connections
-    eventually(lambda: between.connections >= before + 2)
-    assert time.monotonic() - begun > 0.2
+    eventually(lambda: between.connections >= 5)
+    assert time.monotonic() - begun >= (1 + 2 + 4 + 8) * ovsdb_worker._FIRST_DELAY
     assert events.count == 0
 
 

@@ -27,7 +27,7 @@ from tools.images.registry_server import (
 )
 from tools.programs.waiting import until
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = [pytest.mark.exhaustive, pytest.mark.usefixtures("virtual_time")]
 
 TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""

@@ -3,12 +3,16 @@
 import base64
 import json
 
+import pytest
+
 from dpu_operator.model import image_references
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.registry.access.logins import RegistryLogin
 from tests.wire.conftest import SHORT_TIMEOUT
 from tests.wire.server import hang, refusing
 from tools.images.registry_server import pull_secret
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 DIGEST = "sha256:" + "0a" * 32
 PATHS = [

@@ -17,6 +17,8 @@ from tests.wire.server import TIMEOUT
 from tools.programs.ports import free_port
 from tools.programs.waiting import until
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 METRICS = b"up 1\n"
 GOOD, BETTER, OLD = CIPHERS = "ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-ECDSA-AES256-GCM-SHA384", "ECDHE-ECDSA-AES128-SHA"
 USER = {

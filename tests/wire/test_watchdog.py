@@ -2,10 +2,13 @@
 
 import asyncio
 
+import pytest
 import pytest_asyncio
 
 from dpu_operator.controller import watchdog as served_module
 from dpu_operator.controller.watchdog import KopfWatchdog
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 
 def config(uid, generation=1, version=101):

@@ -1,13 +1,15 @@
-"""Allocate free ports outside the kernel's ephemeral range.
+"""Allocate ports that stay free while their listener is closed.
 
 A proxy in `cut` mode closes its listener and later reopens the same port. An ephemeral port could be given to an
 outgoing connection in the meantime.
 """
 
 import atexit
+import contextlib
 import random
 import socket
 import threading
+from collections.abc import Iterator
 
 from tools.programs.errors import LabError
 
@@ -20,6 +22,18 @@ _lock = threading.Lock()
 def _release_ports() -> None:
     for mark in _given.values():
         mark.close()
+
+
+@contextlib.contextmanager
+def reserved_port() -> Iterator[int]:
+    """Yield a loopback port that the kernel assigns to no other socket. A listener needs SO_REUSEADDR to use it.
+
+    Unlike `free_port`, it keeps no descriptor afterwards, so each of a thousand tests can have its own.
+    """
+    with socket.socket() as holder:
+        holder.bind(("127.0.0.1", 0))
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        yield holder.getsockname()[1]
 
 
 def free_port() -> int:
