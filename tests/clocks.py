@@ -8,6 +8,7 @@ import pytest
 import pytest_asyncio
 
 from dpu_operator.kube.token_bucket import TokenBucket
+from tools.programs import waiting
 
 TICK = 1e-5
 """Seconds that one iteration of the event loop takes, so that timers still fire while a task spins."""
@@ -67,6 +68,8 @@ async def virtual_time():
         patch.setattr(time, "monotonic", clock)
         patch.setattr(time, "thread_time", clock)  # otherwise a slow CPU would use up the budget for planning
         patch.setitem(TokenBucket.__init__.__kwdefaults__, "clock", clock)  # the default was bound on import
+        # A stretched wait would outlast the long timers that a test expects not to fire.
+        patch.setattr(waiting, "slowness", lambda: 1.0)
         yield
 
 
