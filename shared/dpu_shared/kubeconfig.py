@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import yaml
 
 from dpu_shared.errors import UserError
-from dpu_shared.yaml_loader import SafeLoader, parse_events
+from dpu_shared.yaml_loader import NestingError, SafeLoader, parse_events
 
 SIZE_LIMIT = 1024 * 1024
 """Maximum size of a kubeconfig in bytes, which is also the limit of a Secret."""
@@ -50,6 +50,8 @@ def read_document(raw: bytes) -> Mapping:
         _check_events(text)
         node = yaml.compose(text, Loader=SafeLoader)
         document = None if node is None else _plain(node)
+    except NestingError:
+        raise UserError("The kubeconfig is nested too deeply.", _REWRITE) from None
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1})" if mark else ""

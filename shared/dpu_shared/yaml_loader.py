@@ -11,7 +11,11 @@ if TYPE_CHECKING or hasattr(yaml, "CSafeLoader"):
 else:
     from yaml import SafeLoader
 
-__all__ = ["SafeLoader", "parse_events", "yaml_errors"]
+__all__ = ["NestingError", "SafeLoader", "parse_events", "yaml_errors"]
+
+
+class NestingError(yaml.YAMLError):
+    """libyaml 0.2.6 has reached its own limit of 1,000 levels. It reads ahead, so the caller may have seen none."""
 
 
 @contextmanager
@@ -25,5 +29,10 @@ def yaml_errors() -> Iterator[None]:
 
 def parse_events(text: str) -> Iterator[yaml.Event]:
     """Yield the parser's events. Invalid input raises a YAMLError with either loader."""
-    with yaml_errors():
-        yield from yaml.parse(text, Loader=SafeLoader)
+    try:
+        with yaml_errors():
+            yield from yaml.parse(text, Loader=SafeLoader)
+    except yaml.MarkedYAMLError as error:
+        if error.problem == "exceeded maximum nesting depth":  # libyaml has no error codes
+            raise NestingError from None
+        raise

@@ -13,7 +13,7 @@ from dpu_operator.commands.files.unneeded import blank_unneeded
 from dpu_operator.model.fields import dig, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_shared.errors import UserError
-from dpu_shared.yaml_loader import SafeLoader, yaml_errors
+from dpu_shared.yaml_loader import NestingError, SafeLoader, yaml_errors
 
 _MERGE = "tag:yaml.org,2002:merge"
 _AS_TEXT = ("tag:yaml.org,2002:timestamp", "tag:yaml.org,2002:value")
@@ -55,6 +55,8 @@ def documents(
             return found + list(yaml.load_all(rest, Loader=_Loader))
     except yaml_limits.LimitError as error:
         raise UserError(f"{path} {error}.", _LEAVE_OUT) from None
+    except NestingError:
+        raise UserError(f"{path} {yaml_limits.TOO_DEEP}.", _LEAVE_OUT) from None
     except _DuplicateKeyError as error:
         raise UserError(
             f"{path} has the duplicate key {error.key} (line {error.line}).",

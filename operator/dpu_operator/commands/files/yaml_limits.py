@@ -20,7 +20,7 @@ NUMBER_LIMIT = 1_000
 
 _CHARACTERS_PER_VALUE = 100
 """A long string counts as several values."""
-_TOO_DEEP = f"is nested too deeply to be a Kubernetes object (more than {DEPTH_LIMIT} levels)"
+TOO_DEEP = f"is nested too deeply to be a Kubernetes object (more than {DEPTH_LIMIT} levels)"
 
 
 class LimitError(Exception):
@@ -69,7 +69,7 @@ def check_yaml(text: str) -> None:
         else:
             continue
         if len(parents) - 1 + value.depth > DEPTH_LIMIT:
-            raise LimitError(_TOO_DEEP)
+            raise LimitError(TOO_DEEP)
         parent = parents[-1][1]
         parent.size += value.size
         parent.depth = max(parent.depth, value.depth + 1)
@@ -91,7 +91,7 @@ def check_json(documents: list[Any]) -> None:
             if isinstance(child, (dict, list))
         ]
     if level:
-        raise LimitError(_TOO_DEEP)
+        raise LimitError(TOO_DEEP)
 
 
 def construct_integer(loader: SafeLoader, node: yaml.ScalarNode) -> int:
