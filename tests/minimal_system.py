@@ -18,7 +18,7 @@ from tools.programs.errors import LabError
 
 REQUIRED = ("ca-certificates", "make", "python3-venv")
 """What the README lists."""
-OPTIONAL = ("git", "ignition", "iproute2", "mount", "openvswitch-switch", "systemd", "udev")
+OPTIONAL = ("docker-registry", "git", "ignition", "iproute2", "mount", "openvswitch-switch", "systemd", "udev")
 """Without these, `make test` skips some tests."""
 
 USER_ID = 4321
@@ -58,6 +58,7 @@ def create_system(root, release, packages):
     debs.bootstrap(release, packages, root)
     for program in (root / "usr/bin").glob("dpkg*"):
         program.unlink()
+    (root / "run/systemd").mkdir(exist_ok=True)  # a booted system has it, and systemd-analyze needs it
     for name in _NETWORK_FILES:
         if Path("/", name).exists():
             shutil.copy(Path("/", name), root / name)

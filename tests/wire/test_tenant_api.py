@@ -65,15 +65,9 @@ async def probe_tenant(root):
 @contextlib.contextmanager
 def encapsulated_kubelet(root, source):
     """Run a process that mounts a volume with the files of `source` in its own mount namespace. Yield its pid."""
-    command = [
-        *workstation.unshare("--mount"),
-        sys.executable,
-        "-c",
-        KUBELET,
-        root,
-        source,
-        volume := mount_point(root),
-    ]
+    workstation.require({"mount": "mount"})
+    volume = mount_point(root)
+    command = [*workstation.unshare("--mount"), sys.executable, "-c", KUBELET, root, source, volume]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout.readline() == "mounted\n"
         assert list(volume.iterdir()) == []

@@ -17,6 +17,8 @@ from tools.programs import debs, workstation
 NET_SETUP_LINK = "80-net-setup-link.rules"
 FUNCTION = "devices/pci0000:00/0000:00:00.0/0000:03:00.0"
 _FOLDERS = ("/etc/udev", "/usr/lib/udev/rules.d", "/lib/udev/rules.d", "/usr/local/lib/udev/rules.d")
+_NAME_ASSIGNED = r":\d+ NAME(?: '|=.*: Set network interface name: )([^'\n]*)"
+"""What udev logs after the name of a rules file, in its older and in its newer form."""
 INDEX = 2147480000  # no real netdev has this index
 
 
@@ -105,6 +107,7 @@ class Sandbox:
             env={
                 "PATH": os.environ["PATH"],
                 **udev().environment,
+                "SYSTEMD_LOG_LEVEL": "debug",  # no longer the default of `udevadm test`
                 "SYSTEMD_DEVICE_VERIFY_SYSFS": "0",
                 "ROOM": str(self.folder),
                 "UDEVADM": udev().program("udevadm"),
@@ -117,7 +120,7 @@ class Sandbox:
             check=False,
         )
         assert done.returncode == 0, done.stderr
-        lines = (line.partition("=") for line in done.stdout.splitlines())
+        lines = (line.strip().partition("=") for line in done.stdout.splitlines())
         properties = {key: value for key, equals, value in lines if equals}
         # Warnings look like `/run/udev/rules.d/FILE:LINE message`. Lines without the colon only log progress.
         complaints = [
@@ -126,8 +129,10 @@ class Sandbox:
             if any(f"{name}:" in line for name in self.rules)
             and any(word in line for word in ("nvalid", "nknown", "ignoring", "xpected", "unused", "No "))
         ]
-        given = [name for file in self.rules for name in re.findall(rf"{re.escape(file)}:\d+ NAME '(.*)'", done.stderr)]
-        return Verdict(properties["INTERFACE"], properties, given, complaints)
+        given = [name for file in self.rules for name in re.findall(re.escape(file) + _NAME_ASSIGNED, done.stderr)]
+        # A newer udevadm only reports the new name, and INTERFACE keeps the old one.
+        renamed = re.search(r"^Network interface name:\n +(.+)", done.stdout, re.MULTILINE)
+        return Verdict(renamed[1] if renamed else properties["INTERFACE"], properties, given, complaints)
 
 
 def udev():

@@ -12,7 +12,6 @@ import hashlib
 import http.client
 import io
 import json
-import shutil
 import socket
 import ssl
 import tarfile
@@ -28,7 +27,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, utils
 
 from tools.lab.cluster.pki import Authority, Pair
-from tools.programs import debs, ports, processes
+from tools.programs import debs, ports, processes, workstation
 from tools.programs.ovs_server import until
 
 USER, PASSWORD = "somebody", "correct horse"
@@ -49,8 +48,8 @@ DOCKER_LIST = "application/vnd.docker.distribution.manifest.list.v2+json"
 @functools.cache
 def program() -> str:
     """Return the path of the docker-registry binary."""
-    found = shutil.which("docker-registry")
-    return found or str(debs.unpacked(["docker-registry"]) / "usr" / "bin" / "docker-registry")
+    on_fedora = workstation.find("/usr/bin/registry")
+    return on_fedora or debs.files_of("docker-registry", ("docker-registry",)).program("docker-registry")
 
 
 def sha256(content: bytes) -> str:

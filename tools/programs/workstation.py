@@ -19,6 +19,7 @@ CONSENT = "DPU_CHANGE_SYSTEM"
 
 _RPM_NAMES = {
     "busybox-static": "busybox",
+    "docker-registry": "docker-distribution",
     "ignition": "ignition-validate",
     "iproute2": "iproute iproute-tc",
     "libc6-dev": "glibc-devel",

@@ -5,7 +5,6 @@ import datetime as dt
 import json
 import logging
 import ssl
-import time
 import traceback
 
 import pytest
@@ -17,6 +16,7 @@ from dpu_operator.kube.kubeconfig import vetting
 from dpu_operator.kube.kubeconfig.own_cluster import pod_access
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_shared.errors import InternalError, UserError, outline
+from tests.clocks import cpu_seconds
 from tests.unit.operator.hostile_kubeconfigs import (
     BOMB,
     CA,
@@ -247,9 +247,7 @@ def test_no_local_file_is_opened(tmp_path):
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("text", ["x: 1" + ":1" * 400_000, "x: [" + "[]," * 300_000 + "]", "{" * 500_000, BOMB])
 def test_hostile_input_is_processed_quickly(text):
-    began = time.monotonic()
-    rejection(text)
-    assert time.monotonic() - began < 2 * slowness()
+    assert cpu_seconds(lambda: rejection(text)) < 2 * slowness()
 
 
 @given(st.one_of(st.binary(max_size=300), st.text(max_size=300)))

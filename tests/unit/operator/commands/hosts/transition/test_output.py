@@ -2,6 +2,7 @@
 
 import io
 import os
+import shlex
 import signal
 from types import SimpleNamespace
 
@@ -136,7 +137,7 @@ def test_interrupt_prints_the_state_and_both_commands(world, command, writes, st
     assert cause == "Interrupted."
     assert described.startswith(f"{HOST} is partly handed over: ")
     assert described.endswith(state)
-    rest = f"-f {CONFIG} --tenant-kubeconfig tenant --infra-kubeconfig infra --yes {HOST}"
+    rest = f"-f {shlex.quote(str(CONFIG))} --tenant-kubeconfig tenant --infra-kubeconfig infra --yes {HOST}"
     assert resume == f"To continue: dpu-operator hosts hand-over {rest}"
     assert back == f"To go back:  dpu-operator hosts take-back {rest}"
 

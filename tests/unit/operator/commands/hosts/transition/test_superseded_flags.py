@@ -85,7 +85,7 @@ def test_flag_prompts_on_a_terminal(world, command, monkeypatch, flags):
 def test_interrupted_flag_prints_the_verb_to_continue_with(world, command):
     command.interrupt_after(1)
     error = command.exactly(*CLUSTERS, "--hand-over", HOST, code=130).err
-    rest = f"-f {CONFIG} --tenant-kubeconfig tenant --infra-kubeconfig infra --yes {HOST}"
+    rest = f"-f {shlex.quote(str(CONFIG))} --tenant-kubeconfig tenant --infra-kubeconfig infra --yes {HOST}"
     assert f"To continue: dpu-operator hosts hand-over {rest}\n" in error
 
 
