@@ -3,6 +3,8 @@
 The builds run one after the other, because they share apt's package lists.
 """
 
+import os
+
 from tests.dpu.matrix.tenants import StandInTenant
 from tests.nodes.images import Images
 from tools.images import archives, debian
@@ -12,8 +14,9 @@ from tools.virtual_dpu.image import build
 
 if __name__ == "__main__":
     Images.build()
-    prepare()
-    archives.second_archive(AGENT)
-    debian.context_for_a_dpu()
     build.parts()
     StandInTenant.build_disk()
+    if os.environ.get("LONG_TESTS"):
+        archives.second_archive(AGENT)
+        debian.context_for_a_dpu()
+    prepare()  # last, because it waits for the build of the kubelet

@@ -66,17 +66,14 @@ PHASES = {
     ),
     "more": (
         Phase("exhaustive unit and wire tests", tests=f"-m exhaustive {_UNIT}"),
+        Phase(
+            "properties, with many random cases", tests=f"-m hypothesis --hypothesis-profile=many {_UNIT}", long=True
+        ),
+        # The builds of images alone would leave all but one core idle.
+        Phase("programs and images", before=(BUILD,), background=("python -m tests.prebuild",)),
         Phase("real OVN, real podman", tests=f"-n {4 * CORES} tests/ovn tests/boot"),
         Phase(
-            "properties, with many random cases",
-            tests=f"-m hypothesis --hypothesis-profile=many {_UNIT}",
-            # These tests do not depend on timing, and the image builds alone would leave all but one core idle.
-            background=(BUILD, "python -m tests.prebuild"),
-            long=True,
-        ),
-        Phase(
             "two real clusters, and installed by Helm, OLM and by hand",
-            before=(BUILD,),
             tests=f"-n 4 {BY_FILE} -m 'not core or exhaustive' tests/install tests/cluster tests/lab",
         ),
         Phase(
