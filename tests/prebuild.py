@@ -1,7 +1,4 @@
-"""Fill the cache with the virtual DPU, the nodes and the images, which the last phases of `make test-more` need.
-
-The builds run one after the other, because they share apt's package lists.
-"""
+"""Fill the cache with the virtual DPU, the nodes and the images, which the last phases of `make test-more` need."""
 
 import os
 

@@ -9,7 +9,8 @@ import json
 import os
 import shutil
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -136,30 +137,33 @@ class View:
 
     def apt(self, what: str, *arguments: str, cwd: Path | None = None) -> str:
         """Run apt-get in this view."""
-        self.ready()
-        return artifacts.step(what, ["apt-get", *self._options(), *arguments], cwd=cwd)
+        with self._package_lists():
+            return artifacts.step(what, ["apt-get", *self._options(), *arguments], cwd=cwd)
 
     def depends(self, package: str) -> list[str]:
         """Return a package's direct dependencies. For a metapackage, they name the current real package."""
-        self.ready()
-        output = artifacts.step(
-            f"querying the dependencies of {package}", ["apt-cache", *self._options(), "depends", package]
-        )
+        with self._package_lists():
+            command = ["apt-cache", *self._options(), "depends", package]
+            output = artifacts.step(f"querying the dependencies of {package}", command)
         return [line.split()[-1] for line in output.splitlines() if line.strip().startswith("Depends:")]
 
-    def ready(self) -> None:
-        """Update the package lists, once per instance."""
-        if not self._updated:
-            self._updated = True
-            self._prepare()
+    @contextmanager
+    def _package_lists(self) -> Iterator[None]:
+        """Lock the package lists, which parallel tests share, and update them once per instance."""
+        with artifacts.locked(self.folder, "apt is running"):
+            if not self._updated:
+                self._update()
+                self._updated = True
+            yield
 
-    def _prepare(self) -> None:
+    def _update(self) -> None:
         lines = [source.line() for source in sources()]
         if self.suite is not None:
             lines = [Source(self.mirror(), self.suite, "Debian").line()]
         self.folder.mkdir(parents=True, exist_ok=True)
         (self.folder / "view.list").write_text("".join(lines))
-        self.apt(f"reading the package lists of {self.suite or 'this system'}", "update", "-q")
+        what = f"reading the package lists of {self.suite or 'this system'}"
+        artifacts.step(what, ["apt-get", *self._options(), "update", "-q"])
 
     def _options(self) -> list[str]:
         own_sources = [f"-oDir::Etc::sourcelist={self.folder / 'view.list'}", "-oDir::Etc::sourceparts=-"]

@@ -44,9 +44,10 @@ class Programs:
 def programs() -> Programs:
     """Return the system's programs if they are installed, otherwise those in the cache."""
     found = debs.files_of("ovs-vswitchd", PACKAGES)
+    prefix = Path(found.program("ovsdb-tool")).resolve().parents[1]
     return Programs(
         folders=f"{found.search_path}:{found.root / 'usr/lib/openvswitch-switch'}",
-        schema=found.root / "usr/share/openvswitch/vswitch.ovsschema",
+        schema=prefix / "share/openvswitch/vswitch.ovsschema",
         environment=found.environment,
     )
 
