@@ -1,6 +1,7 @@
 """Fill the cache with the virtual DPU, the nodes and the images, which the last phases of `make test-more` need."""
 
 import os
+import sys
 
 from tests.dpu.matrix.tenants import StandInTenant
 from tests.nodes.images import Images
@@ -9,11 +10,22 @@ from tools.images.recipe import AGENT
 from tools.lab.nodes.lab import prepare
 from tools.virtual_dpu.image import build
 
-if __name__ == "__main__":
-    Images.build()
+
+def build_machine():
     build.parts()
     StandInTenant.build_disk()
+
+
+def build_containers():
+    Images.build()
+    prepare()
     if os.environ.get("LONG_TESTS"):
         archives.second_archive(AGENT)
         debian.context_for_a_dpu()
-    prepare()  # last, because it waits for the build of the kubelet
+
+
+BUILDS = {"machine": build_machine, "containers": build_containers}
+
+if __name__ == "__main__":
+    for name in sys.argv[1:] or BUILDS:
+        BUILDS[name]()

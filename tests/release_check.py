@@ -59,7 +59,10 @@ PARTS = (
     Part(Phase("install", before=BUILD, tests=f"-n 4 {BY_FILE} tests/install tests/lab"), uses="DPU_OLM_V1"),
     Part(Phase("ovn", tests=f"-n {4 * CORES} {WITHOUT_THEM} tests/ovn tests/boot")),
     Part(Phase("ovnkube", before=BUILD, tests=REAL_OVNKUBE), variable="DPU_OVNKUBE"),
-    Part(Phase("images", before=BUILD, tests=f"-n {CORES + 1} {BY_FILE} tests/nodes tests/images tests/browser")),
+    Part(
+        Phase("images", before=BUILD, tests=f"-n {CORES + 1} {BY_FILE} tests/nodes tests/images tests/browser"),
+        environment=NEWEST,
+    ),
     Part(
         Phase("dpu", before=("python -m tools.virtual_dpu build",), tests=f"-n {min(CORES, 4)} {BY_FILE} tests/dpu"),
         uses="DPU_OVNKUBE",

@@ -65,12 +65,16 @@ PHASES = {
         ),
     ),
     "more": (
-        Phase("exhaustive unit and wire tests", tests=f"-m exhaustive {_UNIT}"),
+        Phase(
+            "exhaustive unit and wire tests",
+            tests=f"-m exhaustive {_UNIT}",
+            # These tests do not depend on timing, and the builds alone would leave all but one core idle.
+            background=("python -m tests.prebuild containers",),
+        ),
         Phase(
             "properties, with many random cases", tests=f"-m hypothesis --hypothesis-profile=many {_UNIT}", long=True
         ),
-        # The builds of images alone would leave all but one core idle.
-        Phase("programs and images", before=(BUILD,), background=("python -m tests.prebuild",)),
+        Phase("the newest Kubernetes and OLM, from source", before=(BUILD,), long=True),
         Phase("real OVN, real podman", tests=f"-n {4 * CORES} tests/ovn tests/boot"),
         Phase(
             "two real clusters, and installed by Helm, OLM and by hand",
@@ -78,12 +82,13 @@ PHASES = {
         ),
         Phase(
             "the images, alone and under a real kubelet, and the page of `gather` in a browser",
-            # The nodes' tests mostly wait for the kubelet, so they get one more worker.
-            tests=f"-n {CORES + 1} {BY_FILE} tests/nodes tests/images tests/browser",
+            tests=f"-n {CORES} {BY_FILE} tests/nodes tests/images tests/browser",
+            background=("python -m tests.prebuild machine",),  # the nodes' tests mostly wait for the kubelet
         ),
         Phase(
             "the virtual DPU",
             before=("python -m tools.virtual_dpu build",),
+            # More machines than cores are slower in total.
             tests=f"-n {min(CORES, 4)} {BY_FILE} tests/dpu",
         ),
         Phase("least privilege, based on the requests of all cluster tests", after=("python -m tests.rbac_audit",)),

@@ -11,7 +11,7 @@ from tools.lab.cluster.client import name_of
 from tools.programs import binaries
 from tools.programs.waiting import eventually
 
-pytestmark = pytest.mark.newest_kubernetes  # for MutatingAdmissionPolicy v1
+pytestmark = [pytest.mark.long, pytest.mark.newest_kubernetes]  # for MutatingAdmissionPolicy v1
 
 SHOP, OTHER, BLUE = "with-functions", "without-functions", "with-primary-network"
 GPU = {"key": "gpu", "operator": "Exists"}

@@ -11,6 +11,9 @@ from tools.bundle import OLM, SERVICE, Release, image
 from tools.programs import binaries
 from tools.programs.errors import LabError
 
+NEEDS_OLM_BUILT = pytest.mark.long
+"""No package has OLM's tools, and building them takes minutes."""
+
 
 def run(name, *args):
     return subprocess.run([binaries.path(name), *args], capture_output=True, text=True, check=False)
@@ -35,10 +38,12 @@ def catalog():
     return list(yaml.safe_load_all(text))
 
 
+@NEEDS_OLM_BUILT
 def test_bundle_passes_operator_sdk_validation():
     assert run("bundle-validate", str(OLM / "bundle")).stdout == ""
 
 
+@NEEDS_OLM_BUILT
 def test_validation_catches_an_invalid_bundle(tmp_path):
     files = committed("bundle")
     files[SERVICE] = files[SERVICE].replace("Seamless Upgrades", "Upgrades Itself")
@@ -48,6 +53,7 @@ def test_validation_catches_an_invalid_bundle(tmp_path):
     assert "not a valid capabilities level" in result.stdout
 
 
+@NEEDS_OLM_BUILT
 def test_catalog_is_valid_and_matches_opm_render(tmp_path):
     """The image address is filled in as if opm had read the bundle from a registry."""
     assert run("opm", "validate", str(OLM / "catalog")).returncode == 0

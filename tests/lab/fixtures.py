@@ -4,6 +4,7 @@ Tests that inject faults use `lab`, which undoes them afterwards. Import the fix
 tests.lab.fixtures import lab, running_lab`. Several conftest.py files may do so, and they share one lab.
 """
 
+import os
 import shutil
 
 import pytest
@@ -22,7 +23,8 @@ def running_lab(request, tmp_path_factory):
         # Another conftest.py has also imported this fixture and owns the lab.
         yield _shared[0]
         return
-    if any(item.get_closest_marker("newest_kubernetes") for item in request.session.items):
+    needs_newest = any(item.get_closest_marker("newest_kubernetes") for item in request.session.items)
+    if needs_newest and os.environ.get("LONG_TESTS"):
         binaries.require_newest_kubernetes()
     folder = tmp_path_factory.mktemp("lab")
     with Lab(folder) as lab:

@@ -12,10 +12,12 @@ from pathlib import Path
 from tools.programs import gobuild, packages
 from tools.programs.errors import LabError
 
-_KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl")
-NEEDED = ("etcd", *_KUBERNETES)
-ON_DEMAND = ("kubelet", "kube-proxy", "pause", "helm", "olm", "catalog", "opm", "bundle-validate")
-"""Built only on request, because the lab does not need them and they take minutes to build."""
+_CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl")
+NODE = ("kubelet", "kube-proxy")
+_KUBERNETES = (*_CONTROL_PLANE, *NODE)
+NEEDED = ("etcd", *_CONTROL_PLANE)
+ON_DEMAND = (*NODE, "pause", "helm", "olm", "catalog", "opm", "bundle-validate")
+"""Downloaded or built only on request, because the lab does not need them."""
 
 OLDEST_KUBERNETES = "DPU_LAB_KUBERNETES"
 """The environment variable that raises the minimum version of Kubernetes, as in `1.36`."""
@@ -65,7 +67,8 @@ def _minimum(name: str) -> tuple[int, ...]:
 @cache
 def _find(name: str, minimum: tuple[int, ...]) -> Binary:
     # Programs without a minimum version are never taken from PATH, because a name such as `catalog` could be anything.
-    if minimum and (own := _own(name, minimum)):
+    # Nor are those of a node, which are copied into another system, and must not be newer than the API server.
+    if minimum and name not in NODE and (own := _own(name, minimum)):
         return own
     reasons = []
     for package in packages.providing(name):

@@ -66,9 +66,8 @@ MODULES = {
         ),
     ),
     "etcd": Module("etcd", (".",), ("etcd",)),
-    "node": Module(
-        "the kubelet and kube-proxy", (".", "./pause"), ("kubelet", "kube-proxy", "pause"), _KUBERNETES_FLAGS
-    ),
+    "node": Module("the kubelet and kube-proxy", (".",), ("kubelet", "kube-proxy"), _KUBERNETES_FLAGS),
+    "pause": Module("the first process of each pod", (".",), ("pause",)),
     "helm": Module("Helm", (f"{HELM}/cmd/helm",), ("helm",), _HELM_FLAGS),
     "olm": Module(
         "the Operator Lifecycle Manager and its tools",

@@ -77,6 +77,16 @@ PACKAGES = (
         ("kubectl",),
     ),
     Package(
+        "linux-64/kubernetes-node-1.34.3-h6950dcc_0.conda",
+        "d1f62e267993e810823d9feecd9937b0295115d285a703e345630a9df4131c16",
+        ("kubelet", "kube-proxy"),
+    ),
+    Package(
+        "linux-64/kubernetes-helm-3.19.0-h519d9b9_0.conda",
+        "fe3c66055645592d83f85603ad03392cb1df5fa205786f6b3dd5e8548009a899",
+        ("helm",),
+    ),
+    Package(
         "linux-64/syft-1.44.0-hfc2019e_0.conda",
         "52dd0df33a38f6c4d226431bba6da36e6af9a7ed85d1f30c6909bb307bca5f90",
         ("syft",),

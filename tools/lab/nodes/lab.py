@@ -25,7 +25,6 @@ _TENANT_CONTROLLERS = (
 
 def prepare() -> None:
     """Build and download everything that a `NodeLab` needs. It can't do so itself, because its network is isolated."""
-    binaries.require_newest_kubernetes()  # an API server must be as new as its kubelets
     system.system()
     cgroups.parents()
     binaries.find((*binaries.NEEDED, "pause"))

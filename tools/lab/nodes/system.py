@@ -29,10 +29,11 @@ _MASKED = (
 def system() -> Path:
     """Return the root directory of a node, building it if it is missing. Its files belong to the node's users."""
     workstation.require_root("Creating the namespaces and cgroups of real nodes")
-    packages, kubelet = debian(PACKAGES), Path(binaries.path("kubelet")).resolve()
-    key = digest(packages.name, str(kubelet), of_files([Path(__file__), *tree(FILES)], FILES.parent))
+    packages = debian(PACKAGES)
+    programs = [binaries.path(name) for name in binaries.NODE]
+    key = digest(packages.name, *programs, of_files([Path(__file__), *tree(FILES)], FILES.parent))
     target = _cache() / f"system-{key}"
-    artifacts.build_once(target, "making the nodes' system", lambda folder: _assemble(packages, kubelet, folder))
+    artifacts.build_once(target, "making the nodes' system", lambda folder: _assemble(packages, programs, folder))
     artifacts.forget_old(target, "system-*", keep=1)
     return target
 
@@ -58,12 +59,12 @@ def _install(packages: Sequence[str], target: Path) -> None:
     debs.bootstrap(RELEASE, packages, target, "--format=tar", "--skip=output/dev")
 
 
-def _assemble(packages: Path, kubelet: Path, root: Path) -> None:
+def _assemble(packages: Path, programs: Sequence[str], root: Path) -> None:
     root.mkdir()
     artifacts.step("unpacking the nodes' system", ["tar", "--numeric-owner", "-xf", packages, "-C", root])
     shutil.copytree(FILES, root, dirs_exist_ok=True, copy_function=shutil.copyfile)
-    shutil.copy(kubelet, root / "usr/local/bin/kubelet")
-    (root / "usr/local/bin/kube-proxy").symlink_to("kubelet")
+    for program in programs:
+        shutil.copy(program, root / "usr/local/bin")
     for folder in ("dev", "var/lib/containerd"):
         (root / folder).mkdir(exist_ok=True)
     units = root / "etc/systemd/system"

@@ -1,0 +1,3 @@
+module dpulab.invalid/pause
+
+go 1.26.0
