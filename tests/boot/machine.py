@@ -19,7 +19,7 @@ from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
 
 STATE = "/var/lib/dpu-network-operator"
-NEEDS = {"podman": "podman", "crun": "crun", "busybox": "busybox-static"}
+NEEDS = {"podman": "podman", "crun": "crun", "busybox": "busybox-static", "systemctl": "systemd"}
 STUBS = "/stubs"
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _CONTAINERS = """\

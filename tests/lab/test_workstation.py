@@ -37,6 +37,7 @@ def system(tmp_path, monkeypatch):
     monkeypatch.delenv("CI", raising=False)
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(debs, "_sources", debs._sources.__wrapped__)
+    monkeypatch.setattr(workstation, "_namespace_error", workstation._namespace_error.__wrapped__)
     made = System(tmp_path)
     made.add("sudo")
     return made

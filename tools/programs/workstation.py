@@ -44,31 +44,37 @@ def find(name: str) -> str | None:
     return shutil.which(name, path=search_path())
 
 
-def program(name: str, package: str) -> str:
-    """Return the path of a program from a system package. See `require`."""
-    require({name: package})
-    return find(name) or name
-
-
 def require(programs: Mapping[str, str]) -> None:
     """Make sure that programs are installed. `programs` maps each argument of `find` to its Debian package.
 
     Raises:
         UnavailableError: one is missing, and the user has not consented to installing it.
     """
-    missing = [name for name in programs if find(name) is None]
-    if not missing:
-        return
-    packages = sorted({programs[name] for name in missing})
+    can_install = _install_command([]) is not None
+    if can_install and _has_consent():
+        # Check under the lock, because a program appears before another process has finished installing it.
+        with artifacts.locked(directories.cache() / "apt", "packages are being installed"):
+            _install(sorted(set(_missing(programs).values())))
+    elif missing := _missing(programs):
+        packages = sorted(set(missing.values()))
+        advice = install_advice(packages)
+        if can_install:
+            advice += f", or set {CONSENT}=1 to have that done"
+        raise UnavailableError(f"This system lacks {', '.join(missing)}.", advice, packages)
+
+
+def _missing(programs: Mapping[str, str]) -> dict[str, str]:
+    return {name: package for name, package in programs.items() if find(name) is None}
+
+
+def _install(packages: list[str]) -> None:
     command = _install_command(packages)
-    if command is None or not _has_consent():
-        remedy = install_advice(packages) + (f", or set {CONSENT}=1 to have that done" if command else "")
-        raise UnavailableError(f"This system lacks {', '.join(missing)}.", remedy, packages)
+    if not packages or command is None:
+        return
     as_root = [*root_prefix("Installing packages"), "env", "DEBIAN_FRONTEND=noninteractive"]
-    with artifacts.locked(directories.cache() / "apt", "packages are being installed"):
-        if command[0] == "apt-get":
-            artifacts.step("apt-get update", [*as_root, "apt-get", "update", "-qq"])
-        artifacts.step(f"installing {' '.join(packages)}", [*as_root, *command, "-y"])
+    if command[0] == "apt-get":
+        artifacts.step("apt-get update", [*as_root, "apt-get", "update", "-qq"])
+    artifacts.step(f"installing {' '.join(packages)}", [*as_root, *command, "-y"])
 
 
 def install_advice(packages: Iterable[str]) -> str:
@@ -115,7 +121,8 @@ def unshare(*options: str) -> list[str]:
     Raises:
         UnavailableError: the system does not allow that, which is the default in containers and on Ubuntu 24.04.
     """
-    command = [program("unshare", "util-linux")]
+    require({"unshare": "util-linux"})
+    command = ["unshare"]
     if os.geteuid() != 0:
         command.append("--map-root-user")
     if error := _namespace_error(*command):
