@@ -83,6 +83,7 @@ class Tenant(Cluster):
         self._install("Validating", resources, {"validations": validations}, {"validationActions": ["Deny"]})
 
     def add_to_pods(self, path, value):
+        """Install a MutatingAdmissionPolicy, which only the newest Kubernetes serves."""
         patch = {"expression": f"[JSONPatch{{op: 'add', path: '{path}', value: {value}}}]"}
         spec = {"mutations": [{"patchType": "JSONPatch", "jsonPatch": patch}], "reinvocationPolicy": "Never"}
         self._install("Mutating", ["pods"], spec, {})
@@ -180,6 +181,8 @@ async def test_own_account_and_network_policy_are_optional(tenant):
     assert await tenant.verify() == []
 
 
+@pytest.mark.long
+@pytest.mark.newest_kubernetes
 async def test_lasting_403_is_reported(tenant, monkeypatch):
     monkeypatch.setattr(admission, "SETUP_SECONDS", 0)
     tenant.add_to_pods("/spec/hostPID", "true")
@@ -187,11 +190,15 @@ async def test_lasting_403_is_reported(tenant, monkeypatch):
         await tenant.verify()
 
 
+@pytest.mark.long
+@pytest.mark.newest_kubernetes
 async def test_sidecar_does_not_hide_the_results(tenant):
     tenant.add_to_pods("/spec/containers/0", "{'name': 'agent', 'image': 'agent'}")
     assert await tenant.verify(**{"pod-security.kubernetes.io/enforce": "baseline"}) == []
 
 
+@pytest.mark.long
+@pytest.mark.newest_kubernetes
 async def test_added_node_selector_is_named(tenant):
     tenant.add_to_pods("/spec/nodeSelector", "{'zone': 'a'}")
     (line,) = await tenant.verify()
