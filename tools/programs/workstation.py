@@ -122,7 +122,7 @@ def unshare(*options: str) -> list[str]:
         UnavailableError: the system does not allow that, which is the default in containers and on Ubuntu 24.04.
     """
     require({"unshare": "util-linux"})
-    command = ["unshare"]
+    command = [str(find("unshare"))]  # absolute, because the caller may run it with another PATH
     if os.geteuid() != 0:
         command.append("--map-root-user")
     if error := _namespace_error(*command):
