@@ -14,6 +14,7 @@ from dpu_operator.commands.render import folder
 from dpu_operator.model.clusters import DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import DAEMON_SET, SECRET, Obj, kind_of
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan import plan
@@ -65,7 +66,9 @@ def worlds(dpus: int, tenants: int) -> list[World]:
         hosts = [_node(example["dpu-host-0"], f"host-{n}", _address(20, place)) for place, n in enumerate(numbers)]
         racks = max(2, math.ceil(len(hosts) / RACK))  # a tenant needs two workers for its own pods
         workers = [_worker(example["worker-0"], rack) for rack in range(racks)]
-        theirs = dataclasses.replace(tenant, nodes=(*hosts, *workers), drain_permissions=DrainPermissions(()))
+        theirs = dataclasses.replace(
+            tenant, nodes=(*hosts, *workers), drain_permissions=DrainPermissions(()), leases=HostLeases({}, _NOW)
+        )
         found.append((_applied(own, theirs), theirs))
     return found
 

@@ -90,9 +90,13 @@ spec:
          variables.new.metadata.?annotations[?key] == variables.old.metadata.?annotations[?key])))
   - message: The operator may change only the metadata of its drain gate pods.
     expression: >-
-      variables.resource != 'pods' ||
+      variables.resource != 'pods' || request.operation == 'DELETE' ||
       (variables.old.metadata.?labels.?app.orValue('') == 'dpu-drain-gate' &&
        variables.metadataUnchanged && variables.new.spec == variables.old.spec)
+  - message: The operator may delete only its ovnkube-node pods.
+    expression: >-
+      variables.resource != 'pods' || request.operation != 'DELETE' ||
+      variables.old.metadata.?labels.?app.orValue('') == 'ovnkube-node'
   - message: The operator may not change the spec of an OVNKubeConfig.
     expression: variables.resource != 'ovnkubeconfigs' || variables.new.spec == variables.old.spec
   - message: The operator may bind only its ClusterRole for privileged pods, and only to the account of those pods.

@@ -13,10 +13,11 @@ rules:
 - apiGroups: [""]
   resources: [serviceaccounts]
   verbs: [list, watch, create, patch]
-# A DPU's pod shows why the DPU is not ready. The operator patches the finalizer that delays a DPU's drain.
+# A DPU's pod shows why the DPU is not ready. The operator patches the finalizer that delays a DPU's drain, and
+# deletes an outdated ovnkube-node pod whose host can't start pods until it is replaced.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [list, watch, patch]
+  verbs: [list, watch, patch, delete]
 - apiGroups: [apps]
   resources: [replicasets]
   verbs: [list, watch]

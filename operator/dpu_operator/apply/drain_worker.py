@@ -18,11 +18,12 @@ from dpu_operator.model.fields import dig, name_of
 from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.objects import CORDONED
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, NodeNote, Patch
+from dpu_operator.model.service import Work
 from dpu_operator.observe.scope import host_pod, node_maintenance, tenant_node
 from dpu_operator.observe.watches.object_store import version_of
+from dpu_operator.plan.health.service import recounted
 from dpu_operator.plan.maintenance import steps as planned
 from dpu_operator.plan.maintenance import taints
-from dpu_operator.plan.maintenance.cases import takes_slot
 from dpu_operator.plan.maintenance.pods import pods_to_evict
 
 if TYPE_CHECKING:
@@ -145,15 +146,10 @@ class DrainWorker:
             return await _evict(step, cluster)
         if isinstance(step, Patch) and (obstacle := await _check_preconditions(step, self._infra, tenant)):
             return obstacle
+        budget = step.budget if isinstance(step, Patch) else None
         try:
-            async with (
-                self._locks[cluster.access.host] if isinstance(step, Patch) and step.max_cordoned else nullcontext()
-            ):
-                if (
-                    isinstance(step, Patch)
-                    and step.max_cordoned
-                    and await _others_cordoned(step.ref.name, cluster) >= step.max_cordoned
-                ):
+            async with self._locks[cluster.access.host] if budget else nullcontext():
+                if budget and not recounted(budget, await cordoned_nodes(cluster)).room(Work.DRAIN, step.ref.name):
                     return _Outcome(LATE)
                 patched = await _send(step, cluster)
         except ClusterError as error:
@@ -194,10 +190,6 @@ async def _evict(step: Evict, tenant: Cluster) -> _Outcome:
 async def cordoned_nodes(tenant: Cluster) -> Sequence[Obj]:
     """Return the cordoned nodes from the API server. They include those that are drained or moved."""
     return (await tenant.list(NODE, fields=CORDONED, keep=tenant_node))[0]
-
-
-async def _others_cordoned(host: str, tenant: Cluster) -> int:
-    return sum(takes_slot(node) and name_of(node) != host for node in await cordoned_nodes(tenant))
 
 
 async def _check_preconditions(step: Patch, infra: Cluster, tenant: Cluster | None) -> _Outcome | None:

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable
 
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.model.kinds import DAEMON_SET, DISRUPTION_BUDGET, MACHINE_CONFIG, REPLICA_SET, SECRET, Obj
+from dpu_operator.model.kinds import DAEMON_SET, DISRUPTION_BUDGET, MACHINE_CONFIG, POD, REPLICA_SET, SECRET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Step
 
@@ -14,7 +14,7 @@ logger = logging.getLogger(__name__)
 
 WRITES_AT_ONCE = 5
 """Concurrent writes of one resource. Each needs a connection, which a watch reuses later."""
-_DEPENDENT_KINDS = (DAEMON_SET, MACHINE_CONFIG, DISRUPTION_BUDGET, REPLICA_SET)
+_DEPENDENT_KINDS = (DAEMON_SET, MACHINE_CONFIG, DISRUPTION_BUDGET, REPLICA_SET, POD)
 """Kinds that depend on the other objects. They are written last, and skipped if an earlier write failed."""
 _OWNER_REFERENCE_DENIED = "cannot set an ownerRef on a resource you can't delete"
 """From the admission plugin OwnerReferencesPermissionEnforcement. No other field distinguishes it from another 403."""

@@ -205,9 +205,8 @@ class Reconciler:
         if self._deletion_plan is not None or not self._hosts.is_needed(infra.config):
             return None
         client = self.watches.verified_client
-        return self._hosts.offer(
-            infra, self.watches.tenant_cluster(), client.access if client else None, plan.claimed_hosts
-        )
+        mapped = plan.claim.hosts if plan.claim else frozenset()
+        return self._hosts.offer(infra, self.watches.tenant_cluster(), client.access if client else None, mapped)
 
     async def _plan(self) -> tuple[InfraCluster, TenantPlan]:
         """Make a plan, and start to observe what it needs. Plan again if some of that could be read at once."""

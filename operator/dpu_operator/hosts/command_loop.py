@@ -5,7 +5,6 @@ operator, a command has to end: after any failure it starts no further host, and
 """
 
 import asyncio
-import dataclasses
 import enum
 import time
 from collections.abc import Callable, Sequence
@@ -16,9 +15,12 @@ from dpu_operator.hosts.plan.list_entry import describe_result
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.schedule import Direction, Move, recorded_direction
 from dpu_operator.hosts.plan.settings import HostsSettings
+from dpu_operator.hosts.plan.steps import Wait
 from dpu_operator.hosts.transition import REJECTED, TIMED_OUT, HostFailure, Transition
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import ClusterUnreachableError, LoginError
+from dpu_operator.model.budget import Budget
+from dpu_operator.model.service import HostService
 from dpu_operator.plan.nodes.host_label import PROGRESS
 from dpu_shared.errors import UserError
 
@@ -43,7 +45,11 @@ class Rollout:
 
     def __init__(self, transitions: Sequence[Transition], seen: Observation, settings: HostsSettings) -> None:
         # A host that has moved but is not finished goes first: whatever is wrong with it may happen to the others too.
-        self.transitions = sorted(transitions, key=lambda each: each.changes_host)
+        # Unavailable hosts follow, because the others might wait for them forever.
+        budget = Budget.of(seen.services.values(), settings.max_unavailable)
+        self.transitions = sorted(
+            transitions, key=lambda each: (each.changes_host, schedule.priority(each.name, budget))
+        )
         self.first_failure = next((each.failure for each in self.transitions if each.failure), None)
         self._settings, self._began = settings, seen.now
         self._direction = Direction.HAND_OVER if seen.infra else Direction.TAKE_BACK
@@ -112,19 +118,19 @@ class Rollout:
                 each.report(error)
             return
         await map_concurrently(lambda each: self._step(each, clusters, seen), in_flight)
-        for each in following:
-            if self._may_start(each, seen):
-                await self._step(each, clusters, seen)
+        for each in () if self.first_failure else following:
+            if wait := self._wait_for_turn(each, seen):
+                each.lines = () if self.in_flight() else [wait.message]
             else:
-                each.lines = ()
+                await self._step(each, clusters, seen)
 
-    def _may_start(self, transition: Transition, seen: Observation) -> bool:
+    def _wait_for_turn(self, transition: Transition, seen: Observation) -> Wait | None:
         first = Move(transition.name, self._direction)
         moves = [*(Move(each.name, self._direction, under_way=True) for each in self.in_flight()), first]
         begun = (each.name for each in (*self.in_flight(), *self.with_status(Status.DONE)))
         nodes = {name: seen.nodes[name] for name in begun if name in seen.nodes}
-        settings = dataclasses.replace(self._settings, paused=bool(self.first_failure))
-        return schedule.may_start(moves, nodes, settings, proven_since=self._began) == {first: None}
+        budget = Budget.of(_competitors(transition, seen), self._settings.max_unavailable)
+        return schedule.may_start(moves, nodes, budget, proven_since=self._began)[first]
 
     async def _step(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
         try:
@@ -159,6 +165,16 @@ class Rollout:
             if self._time_left(each) <= 0:
                 each.fail(timed_out(each))
                 self.first_failure = self.first_failure or each.failure
+
+
+def _competitors(transition: Transition, seen: Observation) -> list[HostService]:
+    """Return the hosts whose service decides whether this transition may start."""
+    if not transition.changes_host:
+        return []
+    if transition.host.cordoned_by_administrator:
+        # The administrator may have cordoned several hosts for this command, and they stay cordoned afterwards.
+        return [each if each.work else each._replace(is_cordoned=False) for each in seen.services.values()]
+    return list(seen.services.values())
 
 
 def interval(repeats: int, longest: float) -> float:

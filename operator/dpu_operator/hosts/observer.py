@@ -5,6 +5,7 @@ rollout. Each observation then costs a few small requests, and two more for each
 """
 
 import dataclasses
+import time
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, aclosing
@@ -38,10 +39,13 @@ from dpu_operator.model.checks import CheckLine
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, map_at, name_of, text_at
 from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OVN_KUBE_CONFIG, POD, Obj
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import clusters, once, snapshot
 from dpu_operator.observe.clusters import Listing
-from dpu_operator.observe.scope import OPERAND_SELECTOR, infra_node, operand_pod
+from dpu_operator.observe.leases import list_leases, unless_disabled
+from dpu_operator.observe.scope import OPERAND_SELECTOR, health_lease, infra_node, operand_pod
+from dpu_operator.observe.watches.leases import MAX_AGE
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared.errors import UserError
 
@@ -55,6 +59,9 @@ class InfraSource(Protocol):
 
     def known(self, namespace: str) -> Mapping[Ref, Listing]:
         """Return the tenant's objects that need not be read again."""
+
+    def watched_tenant(self) -> TenantCluster | None:
+        """Return the tenant as the operator's reconcile loop has it, or None for a command."""
 
     async def aclose(self) -> None: ...
 
@@ -78,6 +85,9 @@ class OperatorsView:
             for ref, each in found.items()
             if ref not in HOST_OBJECTS  # hosts always need these, but the reconcile loop may not watch them
         }
+
+    def watched_tenant(self) -> TenantCluster | None:
+        return self._tenant()
 
     async def aclose(self) -> None:
         """Leave the client open for the operator."""
@@ -120,6 +130,8 @@ class Observer:
         }
         self._rendered: dict[str, Obj] = {}
         """Rendered MachineConfigs by name. They are large, and never change."""
+        self._leases = HostLeases()
+        self._leases_due = 0.0
 
     async def aclose(self) -> None:
         """Close the client first. A watch that is closed on its own starts a TLS shutdown that outlives the loop."""
@@ -165,6 +177,7 @@ class Observer:
                 nodes |= {name_of(node): node for node in listing.objects}
             known[NODES] = known[NODES]._replace(objects=tuple(nodes.values()))
             side = await read_tenant(self.tenant, namespace=self._namespace, known=known)
+            side = dataclasses.replace(side, tenant=await self._with_evidence(side.tenant))
             pods = await map_concurrently(self._pods_on, present)
             if present:
                 current = {pool_state.machine_state(nodes[name])[0] for name in present}
@@ -204,6 +217,18 @@ class Observer:
                 ) from None
         return set(map(name_of, nodes))
 
+    async def _with_evidence(self, tenant: TenantCluster) -> TenantCluster:
+        """Add what the hosts' records need. The operator has it already, and a command polls the Leases."""
+        if self._infra and (watched := self._infra.watched_tenant()):
+            pods = watched.host_ovnkube_pods
+            return dataclasses.replace(tenant, link=watched.link, leases=watched.leases, host_ovnkube_pods=pods)
+        if time.monotonic() >= self._leases_due:
+            found = await list_leases(self.tenant, self._namespace, health_lease)
+            self._leases = found or HostLeases({}, self.tenant.now())
+            self._leases_due = time.monotonic() + MAX_AGE
+        leases = unless_disabled(self._leases, tenant.object(TenantKey.DPU_HOST_DAEMON_SET))
+        return dataclasses.replace(tenant, leases=leases)
+
     async def _pods_on(self, node: str) -> tuple[Obj, ...]:
         pods, _ = await self.tenant.list(POD, on_node=node)
         return tuple(pods)
@@ -234,6 +259,9 @@ class _AdministratorsInfra:
     def known(self, namespace: str) -> Mapping[Ref, Listing]:
         del namespace
         return {}
+
+    def watched_tenant(self) -> TenantCluster | None:
+        return None
 
     async def aclose(self) -> None:
         await self.client.close()

@@ -26,9 +26,11 @@ from dpu_operator.hosts.transition import Transition, check_all
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import ClusterUnreachableError, user_errors
+from dpu_operator.model.budget import Budget
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.fields import annotations_of, name_of
 from dpu_operator.model.prose import listed
+from dpu_operator.plan.health.service import recounted
 from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILED_CHECKS, FAILURE, MOVED_BY, SINCE, is_in_transition
 from dpu_shared.errors import UserError
 
@@ -86,7 +88,8 @@ class PassRunner:
         if all(move.host in seen.pods for move in under_way):
             await self._check(seen, found, needed)
             waits = await self._start_one(seen, found, PassResult(checks=self._checked, errors=failed))
-        if self._detailed:
+        # No watch of this loop shows when an unavailable host's DPU recovers.
+        if self._detailed or waits:
             is_read = all(move.host in seen.pods for move in self._detailed)
             self.next_pass_in = min(self.next_pass_in or SLOW_INTERVAL, SLOW_INTERVAL) if is_read else 0.0
         elif not self._checked:
@@ -175,8 +178,11 @@ class PassRunner:
     async def _start_one(self, seen: Observation, found: SpecDiff, findings: PassResult) -> dict[str, str]:
         """Start a host if one may, and choose those for the next pass. Return what the next hosts wait for."""
         moves = list(map(findings.apply, found.moves))
-        decide = partial(schedule.may_start, settings=found.settings, proven_since=seen.now - PROOF)
-        turns = decide(moves, seen.nodes)
+        if found.settings.paused or not any(move.waits for move in moves):
+            return {}
+        budget = Budget.of(seen.services.values(), found.settings.max_unavailable)
+        decide = partial(schedule.may_start, proven_since=seen.now - PROOF)
+        turns = decide(moves, seen.nodes, budget)
         for move in (move for move, wait in turns.items() if wait is None):
             transition = self._transitions.get((move.host, move.direction))
             if transition is None:
@@ -188,12 +194,13 @@ class PassRunner:
             async with self._slots:
                 with user_errors(self._clusters.tenant.access, "list nodes", which="tenant"):
                     cordoned = {name_of(node): node for node in await cordoned_nodes(self._clusters.tenant)}
-                if decide(moves, {**seen.nodes, **cordoned}).get(move, Wait("")) is None:
+                current = decide(moves, {**seen.nodes, **cordoned}, recounted(budget, cordoned.values()))
+                if move in current and current[move] is None:
                     await transition.advance(self._clusters)
             if transition.failure:
                 self._checked[move.host].append(CheckLine("start", CheckResult.FAILED, transition.failure.summary))
             self._detailed = [*self._detailed, started := replace(move, under_way=True)]
-            turns = decide([started if each is move else each for each in moves], seen.nodes)
+            turns = decide([started if each is move else each for each in moves], seen.nodes, budget)
             break
         self._detailed = [*self._detailed, *(move for move, wait in turns.items() if self._detailed or wait is None)]
         return {move.host: wait.message for move, wait in turns.items() if wait}

@@ -138,7 +138,9 @@ class Transition:
         if seen.infra is None:
             self.phases = remaining(take_back.phases(self.host))
         elif dpu := seen.dpus.get(self.name):
-            self.phases = remaining(hand_over.phases(self.host, dpu, verify=verify, unprepared=self._unprepared()))
+            record = seen.services.get(self.name)
+            phases = hand_over.phases(self.host, dpu, record, verify=verify, unprepared=self._unprepared())
+            self.phases = remaining(phases)
         else:
             wait = Wait(f"a DPU to be mapped to {self.name}", f"See NodesMapped of OVNKubeConfig {seen.infra.owner}.")
             self.phases = [Phase(f"Map a DPU to {self.name}", wait)]

@@ -23,6 +23,7 @@ from dpu_operator.model.kinds import (
 )
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.service import Claim
 
 _T_co = TypeVar("_T_co", covariant=True)
 
@@ -308,8 +309,8 @@ class InfraCluster:
     """Whether it is still unknown if that kubeconfig is for the resource's tenant."""
     renewal_problems: Mapping[str, str] = field(default_factory=dict)
     """Kubeconfig Secret → why its token could not be renewed."""
-    claimed_by_others: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """Another OVNKubeConfig of the same tenant → the hosts that both map a DPU to."""
+    siblings: Mapping[str, Claim] | None = None
+    """The claims of the tenant's other OVNKubeConfigs, by name. Only the running operator has them."""
     pools: tuple[str, ...]
     """The names of all MachineConfigPools, to suggest if `spec.poolName` has a typo."""
     env_overrides: Seen
@@ -387,6 +388,11 @@ class InfraCluster:
     @property
     def conditions(self) -> list[Obj]:
         return own_conditions(self.config)
+
+    @property
+    def claimed_by_others(self) -> dict[str, frozenset[str]]:
+        """Another OVNKubeConfig of the same tenant → the hosts that it maps a DPU to."""
+        return {owner: claim.hosts for owner, claim in (self.siblings or {}).items()}
 
     @property
     def deleting(self) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from dpu_operator.model.reasons import Course, Reason
+from dpu_operator.model.service import DpuService, Evidence, HostService, Service
 
 
 class State(enum.StrEnum):
@@ -40,22 +41,6 @@ class Subject(enum.StrEnum):
     PODS = "pods"
 
 
-class Service(enum.StrEnum):
-    """Whether a new pod on a host would get a network from its DPU now. Unlike a `State`, it has no grace period."""
-
-    SERVED = "Served"
-    CUT_OFF = "CutOff"
-    """The host's Lease has expired, or the DPU itself reports that it does not serve."""
-    SILENT = "Silent"
-    """The DPU's Node is not Ready or gone, and the host has no Lease. The DPU may only have lost the infra cluster."""
-    UNKNOWN = "Unknown"
-    UNUSED = "Unused"
-    """The host has its own network, or is being handed over or taken back."""
-
-
-UNSERVED = (Service.CUT_OFF, Service.SILENT)
-
-
 class Fact(NamedTuple):
     """One observation about a DPU or its host."""
 
@@ -83,7 +68,11 @@ class Health(NamedTuple):
     dpu: str
     host: str
     facts: tuple[Fact, ...]
-    service: Service = Service.UNUSED
+    host_service: HostService = HostService("", DpuService(Evidence.OWN_NETWORK))
+
+    @property
+    def service(self) -> Service:
+        return self.host_service.service
 
     @property
     def cause(self) -> Fact | None:

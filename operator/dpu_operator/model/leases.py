@@ -35,6 +35,11 @@ class HostLeases:
         end = self.end(host)
         return end is not None and self.read_at is not None and self.read_at < end
 
+    def is_unused(self, host: str) -> bool:
+        """Return whether the Lease is still as its host has created it (`newLease` in manager.go)."""
+        lease = self.objects.get(host)
+        return text_at(lease, "spec", "renewTime") == text_at(lease, "spec", "acquireTime")
+
     def duration(self, host: str) -> dt.timedelta | None:
         seconds = dig(self.objects.get(host), "spec", "leaseDurationSeconds")
         return dt.timedelta(seconds=seconds) if isinstance(seconds, int) and abs(seconds) <= DURATION_LIMIT else None

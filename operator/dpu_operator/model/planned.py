@@ -6,12 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Self
 
+from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import RequiredPermissions, TenantKey
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.image_references import LookupNeeded
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.reasons import Reason, known_reason
+from dpu_operator.model.service import Claim
 from dpu_shared.safe_text import bounded
 from dpu_shared.steps import Disruption
 
@@ -121,8 +123,8 @@ class Patch:
     in_tenant: bool = False
     empty_host: str = ""
     """Precondition: this tenant node is read again just before the write, and must be cordoned and empty."""
-    max_cordoned: int = 0
-    """Precondition: at most this many tenant nodes are cordoned by all OVNKubeConfigs together. 0 is unlimited."""
+    budget: Budget | None = None
+    """Precondition: it still has room for this host's drain when the tenant's cordoned nodes are read again."""
     unchanged_dpu: Obj | None = None
     """Precondition: this Node is read again from infra, and has not changed. So the operator's view is current."""
     note: NodeNote | None = None
@@ -263,8 +265,8 @@ class TenantPlan:
     renewals: tuple[Renewal, ...] = ()
     """The tokens that are due for renewal."""
     certificate_orders: tuple[CertificateOrder, ...] = ()
-    claimed_hosts: frozenset[str] = frozenset()
-    """The tenant nodes that the DPUs are mapped to, whether or not they can serve them yet."""
+    claim: Claim | None = None
+    """What the tenant's other resources need to know, or None if the DPUs' hosts are not known."""
     dependent_hosts: Obj | None = None
     """The value of `status.dependentHosts`, or None to leave it unchanged."""
     host_work: HostWork | None = None

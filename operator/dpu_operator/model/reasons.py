@@ -443,11 +443,11 @@ class Reason(enum.StrEnum):
         "after fifteen minutes, a pod still runs on the host or is stuck terminating",
         "check why it does not terminate")
     OTHER_HOSTS_AWAY = ("OtherHostsAway", Course.SLOW,
-        "`spec.maintenance.maxUnavailable` hosts are already cordoned or not Ready",
+        "`spec.maintenance.maxUnavailable` hosts are already [unavailable](host-service.md#the-budget)",
         "bring those in the message back, or raise that number")
     HOST_WITHOUT_NETWORK = ("HostWithoutNetwork", Course.PERSISTENT,
-        "the OVNKubeConfig is being deleted, and a host still has the label of a DPU that no longer serves it",
-        "[give the host its own network](hosts.md#the-way-back); the next DPU waits for that")
+        "a drained host stays cordoned, because its DPU is gone, or no longer serves it during a deletion",
+        "give the host a DPU, or [its own network](hosts.md#the-way-back); the next DPU waits for that")
     HOST_NOT_KNOWN = ("HostNotKnown", Course.PERSISTENT,
         "the tenant does not report the host's state",
         "see [TenantClusterApiServerUnreachable](#tenantclusterapiserverunreachable)")
@@ -546,7 +546,8 @@ class Reason(enum.StrEnum):
         "see that pod and its log in the tenant")
     LEASE_ENDED = ("LeaseEnded", Course.PERSISTENT,
         "the DPU does not renew its Lease in the tenant, so new pods on its host get no network",
-        "see the log of `ovnkube` on the DPU")
+        "see the log of `ovnkube` on the DPU, unless the message names its clock or "
+        "[an update](upgrade-tenant.md#the-first-release-with-leases)")
     DPU_CANNOT_REACH_TENANT = ("DpuCannotReachTenant", Course.PERSISTENT,
         "a DPU's pod is ready, but its agent can't reach the tenant's API server, so new pods on its host get no "
         "network",

@@ -290,8 +290,8 @@ def node_maintenance(maintenance: Obj) -> Obj:
 
 
 def health_lease(lease: Obj) -> Obj:
-    """Reduce a DPU's Lease to its name and when it expires."""
+    """Reduce a DPU's Lease to its name and its times."""
     seconds = dig(lease, "spec", "leaseDurationSeconds")
     duration = {"leaseDurationSeconds": seconds} if isinstance(seconds, int) else {}
-    spec = {"renewTime": text_at(lease, "spec", "renewTime")[:64], **duration}
-    return {"metadata": {"name": text_at(lease, "metadata", "name")}, "spec": spec}
+    times = {key: text_at(lease, "spec", key)[:64] for key in ("acquireTime", "renewTime")}
+    return {"metadata": {"name": text_at(lease, "metadata", "name")}, "spec": times | duration}

@@ -5,12 +5,13 @@ import datetime as dt
 from collections.abc import Mapping
 
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
-from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG, Obj
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, Condition, Delete, HostsReport, Problem, Step, TenantPlan, Truth
 from dpu_operator.model.prose import counted
 from dpu_operator.model.reasons import Reason
+from dpu_operator.model.service import Services
 from dpu_operator.plan import dependent_hosts
 from dpu_operator.plan.cluster_identity import tenant_id, verified
 from dpu_operator.plan.conditions import (
@@ -28,11 +29,12 @@ from dpu_operator.plan.delivery import by_kind, machineconfig, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, conflict_problem
 from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
 from dpu_operator.plan.health import drains as drain_facts
-from dpu_operator.plan.health import findings, host_ovnkube
+from dpu_operator.plan.health import findings, host_ovnkube, service
 from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.layout import Layout, build_layout, operand
-from dpu_operator.plan.maintenance import cases, gate, host_drains, reboots, taints
+from dpu_operator.plan.maintenance import gate, host_drains, reboots
 from dpu_operator.plan.maintenance import steps as host_steps
+from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube import node_certificates
@@ -68,9 +70,17 @@ def with_layout(
     members = pool_state.members(infra.pool.object, infra.nodes)
     detection, mapped = layout.detection, layout.mapping.tenant_nodes
     waits = waiting.waits(infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology)
-    wanted = pace.paced(layout.wanted, operand(infra), infra, tenant, mapped=mapped, waits=waits)
+    services = service.evaluate(infra, tenant, layout.mapping.dpus, layout.hosts_without_dpu)
+    drained_at_once = MaintenanceSettings.from_spec(infra.spec).max_unavailable
+    rolling = pace.paced(
+        layout.wanted, operand(infra), infra, tenant,
+        mapped=mapped, waits=waits, services=services, drained_at_once=drained_at_once,
+    )  # fmt: skip
+    wanted = rolling.wanted
     host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
-    maintenance = host_drains.evaluate(infra, tenant, members=members, mapped=mapped, current=layout.current, host=host)
+    maintenance = host_drains.evaluate(
+        infra, tenant, members=members, mapped=mapped, current=layout.current, host=host, services=services
+    )
     rebooted = reboots.evaluate(
         infra, tenant, members=members, mapped=mapped, config_hash=host.config_hash(), release=detection.version
     )
@@ -89,6 +99,7 @@ def with_layout(
         infra, tenant,
         members=members, detection=detection, features=layout.features, host=host,
         mapping=layout.mapping, hosts_without_dpu=layout.hosts_without_dpu,
+        services=services, rollout_awaits=rolling.awaits,
         delivery=delivery, delivery_problem=delivery_problem,
         wanted=wanted, desired=desired, copies=tuple(copies.values()), foreign=foreign,
         image=layout.image, following=layout.following, maintenance=maintenance, reboots=rebooted,
@@ -98,9 +109,9 @@ def with_layout(
     counts = count(situation, evaluation.records, evaluation.taints)
     drain_notes = host_steps.dpu_notes(maintenance) if maintenance else ()
     # The release does not show whether hosts have Leases: OpenShift merges newer ovnkube code into older releases.
-    has_leases = detection.topology is Topology.INTERCONNECT
+    has_leases = detection.topology in (Topology.INTERCONNECT, None)
     planned = TenantPlan(
-        steps=steps,
+        steps=(*steps, *rolling.replacements),
         conditions=evaluation.conditions,
         findings=findings.publish(evaluation.findings),
         desired=tuple(desired.values()),
@@ -118,7 +129,7 @@ def with_layout(
         required_permissions=layout.required_permissions,
         lookups_needed=layout.lookups_needed,
         polls_leases=has_leases and layout.has_hosts,
-        wanted_leases=_wanted_leases(infra, mapped, evaluation.taints) if has_leases else (),
+        wanted_leases=_wanted_leases(infra, mapped, services) if has_leases else (),
         taints_nodes_with=text_at(dpu_host_label(tenant), "key") if evaluation.taints and layout.has_hosts else None,
         has_hosts=layout.has_hosts,
         wants_card_macs=layout.wants_card_macs,
@@ -126,11 +137,11 @@ def with_layout(
         node_notes=tuple(dict.fromkeys((*layout.node_notes, *drain_notes, *warnings(members, evaluation.records)))),
         host_work=host_drains.host_work(infra, tenant, maintenance, rebooted, evaluation.taints),
         copies={key: ref for key, ref in copies.items() if ref not in foreign},
-        wake_at=_wake_at(infra, tenant, evaluation, maintenance, counts.last_heard),
+        wake_at=_wake_at(situation, evaluation, counts.last_heard),
         credentials_end=tenant_credentials_valid.expiry_times(infra, tenant),
         renewals=token_renewal.renewals(infra, tenant),
         certificate_orders=tuple(node_certificates.orders(infra, tenant, members, layout.mapping)),
-        claimed_hosts=layout.mapping.claimed,
+        claim=service.build_claim(infra, tenant, layout.mapping.claimed, services),
         dependent_hosts=dependent_hosts.build_status(infra, layout.dependent_hosts),
     )
     return planned, situation, evaluation
@@ -255,20 +266,18 @@ def _steps(
     return tuple(steps), foreign
 
 
-def _wanted_leases(infra: InfraCluster, mapped: Mapping[str, str], found: taints.Taints | None) -> tuple[str, ...]:
-    tainted = [name_of(host.node) for host in found.hosts] if found else []
+def _wanted_leases(infra: InfraCluster, mapped: Mapping[str, str], services: Services) -> tuple[str, ...]:
+    tainted = [host for host, each in services.items() if each.is_tainted]
     return (*waiting.wanted_leases(infra, mapped, operand(infra)), *tainted[:_TAINTED_LEASE_LIMIT])
 
 
-def _wake_at(
-    infra: InfraCluster,
-    tenant: TenantCluster,
-    evaluation: Evaluation,
-    maintenance: cases.Maintenance | None,
-    heard: dt.datetime | None,
-) -> dt.datetime | None:
+def _wake_at(situation: Situation, evaluation: Evaluation, heard: dt.datetime | None) -> dt.datetime | None:
     """Return when a timeout next changes a condition or a step. `heard` is the oldest of the agents' last reports."""
+    infra = situation.infra
+    tenant = situation.tenant
+    maintenance = situation.maintenance
     moments = (
+        *service.deadlines(situation.services),
         next_report_check(heard, infra.now) if heard else None,
         tenant_credentials_valid.wake_at(tenant.credential, infra.now),
         tenant_credentials_valid.wake_at(infra.node_credential, infra.now),

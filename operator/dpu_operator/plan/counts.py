@@ -6,10 +6,11 @@ from collections.abc import Iterator
 
 from dpu_operator.model.clusters import Evaluated
 from dpu_operator.model.fields import creation_time, name_of, parse_time, uid_of
-from dpu_operator.model.health import UNSERVED, Health, State, Subject
+from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Counts, NodeNote
 from dpu_operator.model.reasons import Reason, known_reason
+from dpu_operator.model.service import UNSERVED
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.conditions.ovnkube_ready import ready_pods
 from dpu_operator.plan.conditions.situation import Situation

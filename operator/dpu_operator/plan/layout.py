@@ -81,7 +81,7 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     if mtu_hold:
         wanted = dataclasses.replace(wanted, problems=(*wanted.problems, mtu_hold))
     hold = following.hold or mtu_hold or (features.hold if operand(infra) else None)
-    without_dpu = tuple(hosts.without_dpu(infra, tenant, mapping, members))
+    without_dpu = tuple(hosts.without_dpu(infra, tenant, mapping.claimed))
     spare = spare_nodes.in_tenant(tenant, mapping.tenant_nodes.values())
     return Layout(
         detection=detection,

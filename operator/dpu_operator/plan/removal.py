@@ -11,6 +11,7 @@ from dpu_operator.plan.cluster_identity import verified
 from dpu_operator.plan.compose import copy_step
 from dpu_operator.plan.conditions import (
     host_drain_proceeds,
+    host_taints_applied,
     removing,
     tenant_cluster_api_server_unreachable,
     tenant_credentials_valid,
@@ -18,10 +19,12 @@ from dpu_operator.plan.conditions import (
 from dpu_operator.plan.delivery import by_kind, pool_state
 from dpu_operator.plan.diff import differs, is_ours
 from dpu_operator.plan.health import drains as drain_facts
-from dpu_operator.plan.health import findings
-from dpu_operator.plan.maintenance import host_drains
+from dpu_operator.plan.health import findings, hosts, service
+from dpu_operator.plan.health.dpu_service import may_have_leases
+from dpu_operator.plan.maintenance import host_drains, taints
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.cases import held_for
+from dpu_operator.plan.nodes.host_label import has_hosts
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_problem, copy_ref, required
 from dpu_operator.plan.tenant.topology import detect
@@ -52,7 +55,7 @@ def removal(infra: InfraCluster, *, hosts_restored: bool = True) -> tuple[Tenant
 
 
 def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantPlan, str]:
-    """Return the plan for a deleted resource whose hosts must be drained first, and what its finalizer waits for.
+    """Return the plan for a deleted resource whose hosts are drained or tainted, and what its finalizer waits for.
 
     Each DPU serves its host until it reboots: its ovnkube-node pod stays, and the copied certificates are still
     renewed. The reboot removes the agent, and the pods of a handed-over host have no network from then on.
@@ -63,11 +66,15 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
     members = pool_state.members(infra.pool.object, infra.nodes)
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
     host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
-    # Without the pool it is not known which gates hold its DPUs.
-    known = infra.pool.object is not None
-    maintenance = (
-        host_drains.evaluate(infra, tenant, members=members, mapped={}, current=current, host=host) if known else None
-    )
+    dpus = {current[dpu].tenant_node: dpu for dpu in map(name_of, members) if dpu in current}
+    without_dpu = hosts.without_dpu(infra, tenant, dpus)
+    services = service.evaluate(infra, tenant, dpus, without_dpu)
+    tainted = taints.evaluate(infra, tenant, services, {*dpus, *without_dpu})
+    maintenance = None
+    if infra.pool.object is not None:  # otherwise it is not known which gates hold its DPUs
+        maintenance = host_drains.evaluate(
+            infra, tenant, members=members, mapped={}, current=current, host=host, services=services
+        )
     state = removing.removal(infra)
     held = sorted(name_of(node) for node in tenant.nodes if held_for(node, infra.owner))
     waits = state.message if not state.done else removing.hosts_wait(infra, held)
@@ -78,7 +85,11 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
         proceeds = host_drain_proceeds.condition(tenant, draining.values())
         now.append(proceeds)
         message += f" {proceeds.message}" if proceeds.status is Truth.FALSE else ""
+    if tainted is not None:
+        now.append(host_taints_applied.condition(infra, tenant, tainted))
     moments = (
+        *service.deadlines(services),
+        *(each.due for each in (tainted.hosts if tainted else ())),
         *(host_steps.wake_at(tenant, maintenance, infra.now) if maintenance else ()),
         *(drain_facts.deadlines(maintenance, infra.now) if maintenance else ()),
     )
@@ -88,8 +99,10 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
         findings=findings.publish(findings.Findings(drains=draining)),
         tenant_keys=copied,
         node_notes=host_steps.dpu_notes(maintenance) if maintenance else (),
-        host_work=host_drains.host_work(infra, tenant, maintenance),
-        wake_at=min(moments, default=None),
+        host_work=host_drains.host_work(infra, tenant, maintenance, taints=tainted),
+        polls_leases=may_have_leases(infra.config) and has_hosts(tenant),
+        claim=service.build_claim(infra, tenant, frozenset(dpus), services),
+        wake_at=min(filter(None, moments), default=None),
     )
     return plan, waits
 

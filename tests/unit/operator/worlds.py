@@ -21,6 +21,7 @@ from dpu_operator.model.clusters import (
     Visibility,
 )
 from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG_POOL, NODE, SECRET, Obj
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
 from dpu_operator.observe.systemd_tree import load_tree
@@ -84,7 +85,8 @@ def example_infra():
 
 @cache
 def example_tenant():
-    return folder.tenant_cluster(folder.load(EXAMPLES / "tenant-4.20"), namespace=TENANT_NAMESPACE)
+    tenant = folder.tenant_cluster(folder.load(EXAMPLES / "tenant-4.20"), namespace=TENANT_NAMESPACE)
+    return dataclasses.replace(tenant, leases=HostLeases({}, NOW))
 
 
 @cache

@@ -22,6 +22,12 @@ def renew(tenant: Client, host: str, at: dt.datetime, labels: Mapping[str, str] 
     tenant.apply({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec})
 
 
+def create(tenant: Client, host: str, at: dt.datetime) -> None:
+    """Create a Lease as the host's own ovnkube does (`newLease` in manager.go)."""
+    renew(tenant, host, at)
+    tenant.patch(LEASE, f"ovn-dpu-{host}", {"spec": {"acquireTime": f"{at:%FT%T.%fZ}"}}, NAMESPACE)
+
+
 class LeaseRenewals:
     """Renews the Lease of each host whose DPU is up and has a ready pod. The Leases are deleted at the end.
 

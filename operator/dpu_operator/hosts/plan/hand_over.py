@@ -17,6 +17,8 @@ from dpu_operator.model.fields import dig, is_ready, list_at, text_at
 from dpu_operator.model.kinds import SRIOV_NODE_STATE, Obj
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.reasons import Reason
+from dpu_operator.model.service import HostService
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal, is_held
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
@@ -28,12 +30,16 @@ from dpu_operator.plan.tenant.topology import detect
 from dpu_shared.host_config import HostConfig
 
 
-def phases(host: HostState, dpu: ServingDpu, *, verify: bool, unprepared: Iterable[Wait] = ()) -> list[Phase]:
+def phases(
+    host: HostState, dpu: ServingDpu, record: HostService | None, *, verify: bool, unprepared: Iterable[Wait] = ()
+) -> list[Phase]:
     """Return all phases of the hand-over. For a host that is handed over, they only wait until it is served.
 
     The host keeps its own network for as long as `unprepared` yields something.
     """
-    serving = phase(f"Wait until ovnkube is ready on {host.name} and on {dpu.name}", wait_until_served(host, dpu))
+    serving = phase(
+        f"Wait until ovnkube is ready on {host.name} and on {dpu.name}", _wait_until_served(host, dpu, record)
+    )
     verification = [Phase("Verify it with real traffic", Verify() if host.is_unverified else None)] if verify else []
     if host.is_handed_over:
         return [phase(f"Taint {host.name} again", steps.restore_taint(host)), serving, *verification]
@@ -171,12 +177,15 @@ def _wait_for_dpu(dpu: ServingDpu) -> Iterator[Wait]:
         yield Wait(f"Node {dpu.name} in the infra cluster", problem.message)
 
 
-def wait_until_served(host: HostState, dpu: ServingDpu) -> Iterator[Wait]:
+def _wait_until_served(host: HostState, dpu: ServingDpu, record: HostService | None) -> Iterator[Wait]:
     """Wait until the host has its own virtual function, and ovnkube is ready on the host and on its DPU."""
     yield from wait_for_functions(host)
     yield from steps.wait_for_host_pod(host, HOST_OVNKUBE)
     yield from steps.wait_for_dpu_pod(dpu)
     yield from steps.wait_for_node(host)
+    if record and not record.has_network:
+        detail = f"It gets no pods, because {record.evidence_clause}. Run `dpu-operator explain {quoted(dpu.name)}`."
+        yield Wait(f"{host.name} to have a network", detail)
 
 
 def _finish(host: HostState) -> Action:

@@ -11,10 +11,12 @@ from dpu_operator.hosts.plan.discovery import serving_dpus
 from dpu_operator.hosts.plan.host_state import HostState, ServingDpu, network_label
 from dpu_operator.hosts.plan.names import POOL_REF
 from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.model.fields import labels_of, text_at
+from dpu_operator.model.fields import labels_of, map_at, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.service import Services
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.health import findings, service
 from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS
 
 
@@ -56,6 +58,15 @@ class Observation:
     def dpus(self) -> Mapping[str, ServingDpu]:
         """The DPU of each host, by the host's name."""
         return serving_dpus(self.infra, self.side.tenant) if self.infra else {}
+
+    @cached_property
+    def services(self) -> Services:
+        """What each host of the tenant can do."""
+        if self.infra is None:
+            return service.without_infra(self.side.tenant, self.now)
+        published = findings.read(map_at(self.infra.config, "status", "findings"))
+        dpus = {host: dpu.name for host, dpu in self.dpus.items()}
+        return service.evaluate(self.infra, self.side.tenant, dpus, published.hosts_without_dpu)
 
     @cached_property
     def plan(self) -> compose.HostsPlan:

@@ -15,8 +15,8 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.hosts import failed_verification
-from dpu_operator.plan.maintenance.cases import takes_slot
-from dpu_operator.plan.nodes.host_label import FAILURE, POOL_LABEL, PROGRESS, HostProgress, is_in_transition
+from dpu_operator.plan.maintenance.cases import is_held
+from dpu_operator.plan.nodes.host_label import FAILURE, PROGRESS, HostProgress, is_in_transition
 from dpu_operator.plan.pods import rollout
 
 
@@ -39,7 +39,7 @@ def unavailability(node: Obj) -> str:
 def is_transient(node: Obj) -> bool:
     """Return whether a node is unavailable, and is expected back without an administrator's help."""
     is_stuck = pool_state.trouble(node) or failed_verification(node)
-    return (takes_slot(node) or pool_state.is_updating(node)) and not is_stuck
+    return (is_held(node) or is_in_transition(node) or pool_state.is_updating(node)) and not is_stuck
 
 
 def _is_ours(node: Obj) -> bool:
@@ -47,12 +47,20 @@ def _is_ours(node: Obj) -> bool:
     return is_in_transition(node) or not pool_state.is_updating(node)
 
 
-def _yields_to_take_backs(node: Obj) -> bool:
-    """Return whether a host has failed, other than in or after the reboot of a take-back, as the next one might too."""
-    annotations = annotations_of(node)
-    return FAILURE in annotations and (
-        annotations.get(PROGRESS) == HostProgress.HANDING_OVER or POOL_LABEL in labels_of(node)
-    )
+def _has_lost_network(node: Obj, host: HostState) -> bool:
+    """Return whether a take-back has removed a node's network label, after which it must reboot."""
+    is_taken_back = annotations_of(node).get(PROGRESS) == HostProgress.TAKING_BACK
+    return is_taken_back and host.network_label[0] not in labels_of(node)
+
+
+def _place_in_queue(node: Obj) -> tuple[bool, str]:
+    """Order the hosts that are joining a pool, so that two neither take one place nor wait for each other."""
+    return FAILURE in annotations_of(node), name_of(node)
+
+
+def _yields_to(host: HostState, node: Obj) -> bool:
+    is_behind = FAILURE in annotations_of(node) and _place_in_queue(node) > _place_in_queue(host.node)
+    return is_behind and not _has_lost_network(node, host)
 
 
 def is_broken(node: Obj) -> bool:
@@ -93,11 +101,11 @@ def competitors(host: HostState, name: str) -> list[Obj]:
     """Return the pool's nodes that can keep the host waiting.
 
     An administrator who has cordoned the host may have cordoned others too, and those would block it indefinitely.
-    A failed host must not keep another host from its own network, which may be the only way to repair it.
+    A host that has failed before its reboot goes to the end of the queue, because it may never continue.
     """
     nodes = machine_config.members(host, name)
     if name != POOL:
-        nodes = [node for node in nodes if not _yields_to_take_backs(node)]
+        nodes = [node for node in nodes if not _yields_to(host, node)]
     return list(filter(is_transient, nodes)) if host.cordoned_by_administrator else nodes
 
 
@@ -107,10 +115,10 @@ def wait_to_join(host: HostState, name: str) -> Iterator[Wait]:
         return
 
     def is_ahead(node: Obj) -> bool:
-        """Order the hosts that are joining by name, so that two neither take one place nor wait for each other."""
         has_joined = machine_config.pool_for(labels_of(node), host.side.pools) == name
         stays = machine_config.pool_for(machine_config.final_labels(node), host.side.pools) == name
-        return stays and (has_joined or name_of(node) < host.name)
+        is_committed = has_joined or _has_lost_network(node, host)
+        return stays and (is_committed or _place_in_queue(node) < _place_in_queue(host.node))
 
     yield from machine_config.wait_for_pool(host, name)
     yield from wait_for_update(host, name)

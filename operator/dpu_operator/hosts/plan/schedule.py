@@ -5,17 +5,16 @@ import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.hosts.plan import pool_limit
 from dpu_operator.hosts.plan.host_state import has_left_own_network
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.steps import Wait
+from dpu_operator.model.budget import Budget
 from dpu_operator.model.fields import annotations_of, is_ready, parse_time, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
+from dpu_operator.model.service import Work
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.maintenance.cases import takes_slot
-from dpu_operator.plan.nodes.host_label import FAILURE, PROGRESS, SINCE, UNVERIFIED, HostProgress, is_in_transition
+from dpu_operator.plan.nodes.host_label import PROGRESS, SINCE, UNVERIFIED, HostProgress, is_in_transition
 
 
 class Direction(enum.StrEnum):
@@ -27,6 +26,10 @@ class Direction(enum.StrEnum):
     @property
     def verb(self) -> str:
         return "hand-over" if self is Direction.HAND_OVER else "take-back"
+
+    @property
+    def work(self) -> Work:
+        return Work(self.value)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +59,7 @@ class Move:
 
 
 def may_start(
-    moves: Sequence[Move], nodes: Mapping[str, Obj], settings: HostsSettings, *, proven_since: dt.datetime
+    moves: Sequence[Move], nodes: Mapping[str, Obj], budget: Budget, *, proven_since: dt.datetime
 ) -> dict[Move, Wait | None]:
     """Return the next host of each direction, and what it has to wait for, if anything.
 
@@ -64,17 +67,21 @@ def may_start(
 
     Args:
         moves: the hosts, in the order in which they start.
-        nodes: the Nodes that count against `max_unavailable` while they are moved, or drained for their DPUs.
-        settings: the limit, and whether starts are paused.
+        nodes: the Nodes of the hosts that have started.
+        budget: the tenant's unavailable hosts.
         proven_since: hosts go one at a time until one has finished in their direction after this time.
 
     """
+    # A host that has arrived keeps its slot until the workloads that it has lost run again.
+    for move in moves:
+        if move.under_way:
+            budget = budget.with_work(move.host, move.direction.work, has_failed=bool(move.failure))
     found = {}
     for direction in Direction:
         waiting = (move for move in moves if move.direction is direction and move.waits)
-        first = min(waiting, key=lambda move: not _is_urgent(move, nodes.get(move.host, {})), default=None)
-        if first and not (settings.paused or is_stopped(moves, direction)):
-            found[first] = _wait(first, moves, nodes, settings.max_unavailable, proven_since)
+        first = min(waiting, key=lambda move: priority(move.host, budget), default=None)
+        if first and not is_stopped(moves, direction):
+            found[first] = _wait(first, moves, nodes, budget, proven_since)
     return found
 
 
@@ -83,19 +90,20 @@ def is_stopped(moves: Sequence[Move], direction: Direction) -> bool:
     return direction is Direction.HAND_OVER and any(move.failure for move in moves if move.direction is direction)
 
 
-def _is_urgent(move: Move, node: Obj) -> bool:
-    """Return whether a take-back is for a host that is down already. Those before it might wait for it forever."""
-    return move.direction is Direction.TAKE_BACK and (takes_slot(node) or pool_limit.is_broken(node))
+def priority(host: str, budget: Budget) -> int:
+    """Put the hosts first that have least to lose. The others might wait for them forever."""
+    record = budget.unavailable.get(host)
+    if record is None:
+        return 2
+    return 0 if record.is_out_of_service else 1
 
 
 def _wait(
-    first: Move, moves: Sequence[Move], nodes: Mapping[str, Obj], limit: int, proven_since: dt.datetime
+    first: Move, moves: Sequence[Move], nodes: Mapping[str, Obj], budget: Budget, proven_since: dt.datetime
 ) -> Wait | None:
-    busy = {name for name, node in nodes.items() if takes_slot(node)} | {move.host for move in moves if move.under_way}
-    if first.direction is Direction.TAKE_BACK:
-        busy -= {name for name, node in nodes.items() if FAILURE in annotations_of(node)}
-    if len(busy) >= limit and first.host not in busy:
-        return Wait(f"{listed(sorted(busy))} to return", f"maxUnavailable is {limit}.")
+    if not budget.room(first.direction.work, first.host):
+        advice = f"maxUnavailable is {budget.limit}. If a host does not return, repair it or raise that limit."
+        return Wait(f"{budget.describe(first.host)} to return", advice)
     ahead = [move.host for move in moves if move.direction is first.direction and move.under_way and not move.failure]
     if doubtful := [name for name in ahead if _is_doubtful(nodes.get(name, {}))]:
         return Wait(f"{listed(doubtful)} to finish", "What is wrong with one host may happen to the next.")

@@ -26,6 +26,7 @@ from dpu_operator.plan.nodes.host_label import (
     EVICTED,
     FAILURE,
     MOVED_BY,
+    POOL_LABEL,
     PROGRESS,
     UNVERIFIED,
     WARNINGS,
@@ -136,9 +137,10 @@ def _not_started(node: Obj, direction: Direction, settings: HostsSettings, infra
         return move.hold(Reason.MOVED_BY_COMMAND, message)
     if hands_over and settings.problem:
         return move.hold(Reason.HOSTS_INVALID, settings.problem)
-    is_in_service = label in labels_of(node) and is_ready(node)
+    is_in_service = labels_of(node).keys() >= {label, POOL_LABEL} and is_ready(node)
     if not (move.reboots or is_in_service):
-        # It has joined in the hosts' pool, or has lost its labels. Without Open vSwitch it has no network.
+        # It has joined in the hosts' pool, or has lost its labels. Without Open vSwitch it has no network, and outside
+        # that pool the machine-config-operator is about to reboot it as a worker.
         return replace(move, under_way=True, has_joined=True)
     # A host that is drained for its DPU may need the take-back, because that DPU never returns.
     if dig(node, "spec", "unschedulable") and (hands_over or notes.get(CORDONED_BEFORE) != "false"):

@@ -1,15 +1,17 @@
-"""Shares the hosts that each resource's DPUs are mapped to among the resources of the same tenant."""
+"""Shares each resource's hosts, and the service of their DPUs, among the resources of the same tenant."""
 
 from collections.abc import Callable
 from typing import NamedTuple
 
+from dpu_operator.model.service import Claim
 
-class Claim(NamedTuple):
-    """The hosts of one resource. `owner` is its `<namespace>/<name>`."""
+
+class Claimant(NamedTuple):
+    """One resource. `owner` is its `<namespace>/<name>`, and `tenant` the ID of its tenant, or else its address."""
 
     owner: str
-    tenant_id: str
-    hosts: frozenset[str]
+    tenant: str
+    claim: Claim
 
 
 class HostClaims:
@@ -17,30 +19,26 @@ class HostClaims:
 
     def __init__(self, wake: Callable[[str], None]) -> None:
         self._wake = wake
-        self._claims: dict[str, Claim] = {}
+        self._claimants: dict[str, Claimant] = {}
 
-    def update(self, uid: str, claim: Claim | None) -> None:
+    def update(self, uid: str, claimant: Claimant | None) -> None:
         """Replace a resource's claim. None withdraws it."""
-        if claim == self._claims.get(uid):
+        if claimant == self._claimants.get(uid):
             return
         concerned = self._siblings(uid)
-        self._claims.pop(uid, None)
-        if claim is not None:
-            self._claims[uid] = claim
+        self._claimants.pop(uid, None)
+        if claimant is not None:
+            self._claimants[uid] = claimant
         if concerned := concerned | self._siblings(uid):
             for each in (uid, *concerned):
                 self._wake(each)
 
-    def of_others(self, uid: str) -> dict[str, frozenset[str]]:
-        """Return the hosts that this resource and another one both claim, by that resource's name."""
-        return {claim.owner: claim.hosts & self._claims[uid].hosts for claim in self._siblings(uid).values()}
+    def of_siblings(self, uid: str) -> dict[str, Claim]:
+        """Return the claims of the tenant's other resources, by their names."""
+        return {each.owner: each.claim for each in self._siblings(uid).values()}
 
-    def _siblings(self, uid: str) -> dict[str, Claim]:
-        own = self._claims.get(uid)
-        if own is None or not own.tenant_id:
+    def _siblings(self, uid: str) -> dict[str, Claimant]:
+        own = self._claimants.get(uid)
+        if own is None or not own.tenant:
             return {}
-        return {
-            other: claim
-            for other, claim in self._claims.items()
-            if other != uid and claim.tenant_id == own.tenant_id and not claim.hosts.isdisjoint(own.hosts)
-        }
+        return {other: each for other, each in self._claimants.items() if other != uid and each.tenant == own.tenant}

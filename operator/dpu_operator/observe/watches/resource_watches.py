@@ -63,7 +63,7 @@ from dpu_operator.observe import clusters, credentials, once
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR, OPERAND_SELECTOR, WRITTEN_KINDS, operand_pod
 from dpu_operator.observe.watches import dpu_cluster, dpu_permissions, drain_permissions
 from dpu_operator.observe.watches.group import WatchGroup
-from dpu_operator.observe.watches.host_claims import Claim, HostClaims
+from dpu_operator.observe.watches.host_claims import Claimant, HostClaims
 from dpu_operator.observe.watches.infra import InfraWatches
 from dpu_operator.observe.watches.object_store import ObjectStore, Stores
 from dpu_operator.observe.watches.permission_check import PermissionCheck
@@ -257,8 +257,11 @@ class ResourceWatches:
     async def want(self, plan: TenantPlan) -> bool:
         """Start observing what else this plan needs. Return whether new data was read, which calls for another plan."""
         self._controller.registries.need(self._uid, plan.lookups_needed)
-        identity = plan.facts.get("tenantID") or recorded_id(self.config)
-        self._controller.claims.update(self._uid, Claim(self.owner, identity, plan.claimed_hosts))
+        if plan.claim is not None:
+            identity = plan.facts.get("tenantID") or recorded_id(self.config) or plan.facts.get("tenantServer", "")
+            self._controller.claims.update(self._uid, Claimant(self.owner, identity, plan.claim))
+        else:
+            self._controller.claims.update(self._uid, None)
         tenant = self.tenant
         if tenant is None:
             return False
@@ -401,7 +404,7 @@ class ResourceWatches:
             infra,
             node_credential=comparison.applied_to(reading.credential, kubeconfig_name(infra)),
             node_credential_unverified=not comparison.done,
-            claimed_by_others=controller.claims.of_others(self._uid),
+            siblings=controller.claims.of_siblings(self._uid),
             dpu_permissions=self._pod_permissions.of(reading.access),
             lookups=controller.registries.results(),
             queries_registries=True,

@@ -35,7 +35,10 @@ def condition(infra: InfraCluster, maintenance: Maintenance, missing: Mapping[st
         which = "the DPU" if number == 1 else f"one of the {number} DPUs"
         message = f"If {which} is drained, it will wait until its host is empty."
         return Condition(
-            TYPE, Truth.TRUE, Reason.GATES_CLOSED, f"{message} {queue_note(infra, number, maintenance.most)}".strip()
+            TYPE,
+            Truth.TRUE,
+            Reason.GATES_CLOSED,
+            f"{message} {queue_note(infra, number, maintenance.budget.limit)}".strip(),
         )
     first, *others = missing
     message = f"{first}: {missing[first].message}"

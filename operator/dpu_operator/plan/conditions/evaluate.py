@@ -49,7 +49,13 @@ def evaluate(situation: Situation) -> Evaluation:
     missing_gates, in_progress = _missing_gates(situation), _drains(situation)
     findings = _findings(situation, missing_gates | in_progress)
     health = records.evaluate(
-        infra, tenant, mapping=situation.mapping, waits=situation.waits, conditions=of_pool, findings=findings
+        infra,
+        tenant,
+        mapping=situation.mapping,
+        waits=situation.waits,
+        conditions=of_pool,
+        findings=findings,
+        services=situation.services,
     )
     mapped = {record.dpu: fact for record in health if record.dpu and (fact := record.fact(Subject.MAPPING))}
     conditions = [
@@ -66,7 +72,7 @@ def evaluate(situation: Situation) -> Evaluation:
         conditions.append(drain_gate_ready.condition(infra, maintenance, missing_gates))
     if maintenance:  # also while hosts are still held after drains were switched off
         conditions.append(host_drain_proceeds.condition(tenant, in_progress.values()))
-    taints = host_taints.evaluate(infra, tenant, health)
+    taints = host_taints.evaluate(infra, tenant, situation.services, {record.host for record in health})
     if tenant.nodes_visibility is not Visibility.PRESENT and host_taints_applied.may_have_taints(infra.config):
         taints = Taints(known=False)  # also if taintHosts has been switched off, so that a deletion knows of them
     if taints:

@@ -28,12 +28,20 @@ def condition(infra: InfraCluster, tenant: TenantCluster, taints: Taints) -> Con
     if why := refused or tenant.taint_permission.refusal:
         reason = Reason.TAINT_REFUSED if hosts else Reason.TAINT_NOT_PERMITTED
         return Condition(TYPE, Truth.FALSE, reason, describe_refusal(why))
+    withheld = [host for host in taints.hosts if host.spared and not host.wanted]
+    remark = f" {_describe_withheld(withheld)}" if withheld else ""
+    if not (hosts or taints.foreign):
+        return Condition(TYPE, Truth.TRUE, Reason.NO_TAINT, f"No host is tainted.{remark}")
     tainted = sorted((host for host in hosts if host.wanted), key=lambda host: not host.spared)
-    if not hosts:
-        return Condition(TYPE, Truth.TRUE, Reason.NO_TAINT, "No host is tainted.")
-    others = [name_of(host.node) for host in tainted[_DESCRIBED:]]
-    parts = [*map(_describe, tainted[:_DESCRIBED]), *([f"Also tainted: {listed(others, 20)}."] if others else ())]
-    return Condition(TYPE, Truth.TRUE, Reason.HOST_TAINTED, " ".join(parts) or "The last taints are being removed.")
+    parts = [*map(_describe, tainted[:_DESCRIBED]), *map(host_taints.describe_foreign_taint, taints.foreign[:1])]
+    if others := [*(host.record.host for host in tainted[_DESCRIBED:]), *map(name_of, taints.foreign[1:])]:
+        parts.append(f"Also tainted: {listed(others, 20)}.")
+    message = " ".join(parts) or "The last taints are being removed."
+    return Condition(TYPE, Truth.TRUE, Reason.HOST_TAINTED, message + remark)
+
+
+def _describe_withheld(hosts: list[TaintedHost]) -> str:
+    return f"The taint is withheld from {listed([host.record.host for host in hosts])}, because {hosts[0].spared}."
 
 
 def describe_refusal(why: str) -> str:

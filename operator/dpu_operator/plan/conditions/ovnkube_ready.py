@@ -43,6 +43,9 @@ def condition(situation: Situation) -> Condition:
         waits=situation.waits,
         note=rollout.max_unavailable(infra.pool.object, pool_state.size(infra))[1],
     )  # fmt: skip
+    if hosts := listed(situation.rollout_awaits):
+        wait = f"The rollout waits up to ten minutes for {hosts} to return to service."
+        result = dataclasses.replace(result, message=f"{result.message} {wait}")
     result = _with_rejected_settings(_with_unready_pods(result, situation), situation.wanted.problems)
     if result.reason is not Reason.WAITING_FOR_HOST or not situation.wanted.identity.note:
         return result

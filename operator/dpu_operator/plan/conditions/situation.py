@@ -7,6 +7,7 @@ from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Problem
+from dpu_operator.model.service import Services
 from dpu_operator.plan.features.evaluate import Features
 from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.maintenance.reboots import Reboots
@@ -32,6 +33,8 @@ class Situation:
     features: Features
     mapping: NodeMapping
     hosts_without_dpu: tuple[str, ...]
+    services: Services
+    """What each host of the tenant can do. A partial plan omits available ones."""
     host: HostConfig
     """The desired configuration of the DPUs' agents."""
     delivery: Obj | None
@@ -50,6 +53,8 @@ class Situation:
     """The progress of the tenant's upgrade, and the release that the DPUs should run."""
     waits: tuple[UnreadyDpu, ...]
     """The DPUs whose pod is not ready, worst first."""
+    rollout_awaits: tuple[str, ...]
+    """The hosts that must return before the rollout continues."""
     maintenance: Maintenance | None
     """The drain state of the DPUs and their hosts, or None if hosts are not drained."""
     reboots: Reboots | None

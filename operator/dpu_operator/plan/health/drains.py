@@ -3,6 +3,7 @@
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 
+from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, full_name, is_ready, name_of, text_at
 from dpu_operator.model.health import Fact, State, Subject
@@ -10,7 +11,7 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.reasons import Course, Reason, known_reason
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.maintenance import gate
-from dpu_operator.plan.maintenance.cases import Case, Maintenance
+from dpu_operator.plan.maintenance.cases import Case, Former, Maintenance
 from dpu_operator.plan.maintenance.pods import drained_since, is_terminating
 from dpu_operator.plan.maintenance.stages import DrainStage
 from dpu_operator.plan.maintenance.steps import by_node
@@ -39,15 +40,21 @@ def facts(
         return {}
     cases = [case for case in maintenance.cases if case.stage is not DrainStage.SERVING or case.stranded]
     queued = next((case for case in cases if case.stage is DrainStage.QUEUED), None)
-    unavailable = [*(case.dpu.host for case in maintenance.cases if case.host_unavailable), *maintenance.elsewhere][:4]
     maintenances = by_node(tenant.maintenances or ())
-    found = {}
+    found = {each.name: _without_dpu(each) for each in maintenance.former if each.kept_because}
     for case in cases:
         blocked = _blocked(case, tenant, maintenance, maintenances, now)
-        if fact := blocked or _proceeding(case, queued, unavailable, now):
+        if fact := blocked or _proceeding(case, queued, maintenance.budget, now):
             tolerated = known_reason(fact.reason).course is Course.SLOW and not overdue
             found[case.dpu.name] = fact._replace(state=State.CHANGING) if tolerated else fact
     return found
+
+
+def _without_dpu(former: Former) -> Fact:
+    host = name_of(former.host)
+    message = f"The host {host} was drained for {former.name}, and stays cordoned because {former.kept_because}."
+    remedy = f"Give it a working DPU, or run {hosts_command('take-back', host)}."
+    return Fact(Subject.DRAIN, State.UNHEALTHY, message, Reason.HOST_WITHOUT_NETWORK, remedy)
 
 
 def missing_gates(infra: InfraCluster, maintenance: Maintenance, *, overdue: bool = False) -> dict[str, Fact]:
@@ -119,7 +126,7 @@ def _blocked(
     return None
 
 
-def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str], now: dt.datetime) -> Fact | None:
+def _proceeding(case: Case, queued: Case | None, budget: Budget, now: dt.datetime) -> Fact | None:
     dpu, host = case.dpu.name, case.dpu.host
     if case.stage in _DRAINING:
         message = f"{dpu} is about to go down, and its host {host} is being drained."
@@ -132,8 +139,8 @@ def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str], now
         remedy = f"Run {hosts_command('take-back', host)}. {blocked}".strip()
         return Fact(Subject.DRAIN, State.UNHEALTHY, message, Reason.HOST_WITHOUT_NETWORK, remedy)
     if case.stage is DrainStage.QUEUED:
-        others = ", ".join([name for name in unavailable if name != host][:3])
-        return _waiting(case, Reason.OTHER_HOSTS_AWAY, f"other hosts are cordoned or not Ready: {others}")
+        others = budget.describe(host) or "those that are about to be drained"
+        return _waiting(case, Reason.OTHER_HOSTS_AWAY, f"other hosts are unavailable: {others}")
     if case.stage is DrainStage.SERVING:
         return None
     if case.retired:

@@ -45,6 +45,10 @@ class HostOvnKubes:
     def is_ready(self, host: str) -> bool:
         return self._all_ready or is_ready(self._pods.get(host, {}))
 
+    def is_down(self, host: str) -> bool:
+        """Return whether the host's pod is known not to be ready."""
+        return host in self._pods and not self.is_ready(host)
+
     def fact(self, node: Obj, dpu_pod: Obj | None) -> Fact:
         """Return the fact for a host that is handed over. `dpu_pod` is its DPU's ovnkube, which it depends on."""
         host = name_of(node)

@@ -5,8 +5,17 @@ import datetime as dt
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
-from dpu_operator.model.clusters import Evaluated, InfraCluster, LinkState, TenantCluster, Visibility
-from dpu_operator.model.fields import condition, dig, is_ready, labels_of, name_of, parse_time, text_at
+from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.fields import (
+    condition,
+    dig,
+    full_name,
+    is_ready,
+    labels_of,
+    name_of,
+    parse_time,
+    text_at,
+)
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
@@ -14,6 +23,7 @@ from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.cluster_identity import recorded_id, tenant_id
 from dpu_operator.plan.delivery.pool_state import machine_state, quotable
+from dpu_operator.plan.maintenance.taints import describe_foreign_taint, is_tainted_by_hand
 from dpu_operator.plan.nodes.host_label import (
     FAILED_CHECKS,
     MOVED_BY,
@@ -102,6 +112,8 @@ class Hosts:
             message = f"Node {host} is not Ready in the tenant."
             fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HOST_NOT_READY, _not_ready_remedy(node, dpu))
             return transient(fact, ready_deadline(node, GRACE_PERIOD), self._now)
+        if is_tainted_by_hand(node):
+            return Fact(Subject.HOST, State.HEALTHY, describe_foreign_taint(node), Reason.HOST_TAINTED, warning=True)
         if dig(node, "spec", "unschedulable"):
             return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant, and cordoned.", "Cordoned")
         return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant.")
@@ -186,25 +198,28 @@ def ready_deadline(obj: Obj | None, grace_period: dt.timedelta) -> dt.datetime |
     return since + grace_period if since else None
 
 
-def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping, members: Evaluated[Obj]) -> list[str]:
-    """Return the tenant's nodes that leave their network to a DPU, although no DPU is mapped to them."""
-    if mapping.unknown or infra.pool.object is None or infra.nodes_visibility is not Visibility.PRESENT:
+def without_dpu(infra: InfraCluster, tenant: TenantCluster, claimed: Collection[str]) -> list[str]:
+    """Return the nodes that leave their network to a DPU, although no resource has one for them.
+
+    `claimed` are the hosts of this resource. The result is empty while those of any resource are unknown.
+    """
+    are_nodes_known = {infra.nodes_visibility, tenant.nodes_visibility} == {Visibility.PRESENT}
+    if not are_nodes_known or infra.pool.object is None or awaits_sibling(infra, tenant):
         return []
     labels = {text_at(dpu_host_label(tenant), "key"), POOL_LABEL}
-    found = {name_of(node) for node in tenant.nodes if labels & labels_of(node).keys()} - mapping.claimed
-    if found and (siblings := sibling_dpus(infra, tenant)):
-        # Another resource's DPUs may serve them. Its mapping is only visible as annotations and as a count.
-        found = set() if len(found) <= siblings else found - _annotated_hosts(infra, set(map(name_of, members)))
+    labelled = {name_of(node) for node in tenant.nodes if labels & labels_of(node).keys()}
+    found = labelled.difference(claimed, *infra.claimed_by_others.values())
     return [name[:_NAME_LIMIT] for name in sorted(found)[:WITHOUT_DPU_LIMIT]]
 
 
-def sibling_dpus(infra: InfraCluster, tenant: TenantCluster) -> int:
-    """Count the DPUs that other resources have mapped in this tenant, including those that name no tenant server."""
+def awaits_sibling(infra: InfraCluster, tenant: TenantCluster) -> bool:
+    """Return whether another resource may have DPUs in this tenant, and has not shared which hosts they serve."""
     own = tenant_id(tenant) or recorded_id(infra.config)
-    return sum(
-        other.dpus
-        for other in map(mapped_in_tenant, infra.others)
-        if (other.tenant_id == own if own and other.tenant_id else other.server in ("", tenant.link.server))
+    unknown = (other for other in infra.others if full_name(other) not in (infra.siblings or {}))
+    return any(
+        other.tenant_id == own if own and other.tenant_id else other.server in ("", tenant.link.server)
+        for other in map(mapped_in_tenant, unknown)
+        if other.dpus
     )
 
 
@@ -219,11 +234,6 @@ class Mapped(NamedTuple):
 def mapped_in_tenant(config: Obj) -> Mapped:
     server, dpus = text_at(config, "status", "tenantServer"), dig(config, "status", "dpus", "mapped") or 0
     return Mapped(recorded_id(config), server, dpus)
-
-
-def _annotated_hosts(infra: InfraCluster, members: Collection[str]) -> set[str]:
-    others = (node for node in infra.nodes if name_of(node) not in members)
-    return {text_at(node, "metadata", "annotations", TENANT_NODE_ANNOTATION) for node in others}
 
 
 def without_dpu_fact(host: str) -> Fact:

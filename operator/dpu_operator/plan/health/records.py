@@ -4,13 +4,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import condition, is_ready, name_of, text_at
-from dpu_operator.model.health import Fact, Health, Service, State, Subject, state_of, transient
+from dpu_operator.model.health import Fact, Health, State, Subject, state_of, transient
 from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Course, Reason
+from dpu_operator.model.service import DpuService, Evidence, HostService, Services
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_stall, pool_state
-from dpu_operator.plan.health import evidence, host_pods, service
+from dpu_operator.plan.health import dpu_service, evidence, host_pods, service
 from dpu_operator.plan.health import mapping as mapping_facts
 from dpu_operator.plan.health.findings import Findings
 from dpu_operator.plan.health.host_ovnkube import HostOvnKubes
@@ -52,6 +53,7 @@ def evaluate(
     waits: Sequence[UnreadyDpu],
     conditions: Iterable[Condition],
     findings: Findings,
+    services: Services,
 ) -> tuple[Health, ...]:
     """Return a record for each DPU of the pool, by name, and then one for each host without a DPU.
 
@@ -62,10 +64,13 @@ def evaluate(
         waits: why each unready ovnkube-node pod is not ready, with pending hand-overs already marked as such.
         conditions: those about the whole pool, MachineConfigApplied and OvnKubeReady. Others are ignored.
         findings: the facts that only the running operator can determine.
+        services: what each host can do.
 
     """
     by_type = {each.type: each for each in conditions}
-    evaluator = _Evaluator(infra, tenant, mapping=mapping, waits=waits, conditions=by_type, findings=findings)
+    evaluator = _Evaluator(
+        infra, tenant, mapping=mapping, waits=waits, conditions=by_type, findings=findings, services=services
+    )
     dpus = map(evaluator.record, pool_state.members(infra.pool.object, infra.nodes))
     return (*dpus, *map(evaluator.without_dpu, findings.hosts_without_dpu))
 
@@ -82,7 +87,9 @@ class _Evaluator:
         waits: Sequence[UnreadyDpu],
         conditions: Mapping[str, Condition],
         findings: Findings,
+        services: Services,
     ) -> None:
+        self._services = services
         self._infra, self._tenant, self._mapping, self._findings = infra, tenant, mapping, findings
         self._applied, self._daemon_set = conditions.get("MachineConfigApplied"), conditions.get("OvnKubeReady")
         self._hosts = Hosts(tenant, mapping, infra.now)
@@ -133,17 +140,15 @@ class _Evaluator:
         )
         own_network = host_fact.reason == Reason.WAITING_FOR_HAND_OVER
         proven = evidence.required(filter(None, facts), seen, own_network=own_network)
-        return Health(dpu, host, tuple(_with_consequences(proven)), self._service(host, node))
+        return Health(dpu, host, tuple(_with_consequences(proven)), self._service(host))
 
     def without_dpu(self, host: str) -> Health:
-        return Health("", host, (without_dpu_fact(host), self._hosts.fact(host, {})), self._service(host, {}))
+        return Health("", host, (without_dpu_fact(host), self._hosts.fact(host, {})), self._service(host))
 
-    def _service(self, host: str, dpu: Obj) -> Service:
+    def _service(self, host: str) -> HostService:
         if self._tenant.link.state is not LinkState.UP:
-            return Service.UNKNOWN
-        if not self._hosts.needs_host_ovnkube(host):
-            return Service.UNUSED
-        return service.evaluate(self._infra, self._tenant, host, dpu, self._pods.get(name_of(dpu)) if dpu else None)
+            return HostService(host, DpuService(Evidence.UNREAD))
+        return self._services.get(host) or service.of_ordinary_node(self._hosts.node(host), self._infra.now)
 
     def _node(self, node: Obj) -> Fact:
         dpu = name_of(node)
@@ -220,7 +225,7 @@ class _Evaluator:
         leases = self._tenant.leases
         # Without a Lease, only the agent shows this. If the pod is unready, its own fact has the cause.
         relies_on_agent = not unused and is_ready(self._pods.get(dpu, {})) and is_recent(node, self._infra.now)
-        if relies_on_agent and (lost := service.lost_tenant(self._tenant, host, node)):
+        if relies_on_agent and (lost := dpu_service.lost_tenant(self._tenant, host, node)):
             message = f"The pod on {dpu} is ready, but {lost[0]}, so new pods on its host get no network."
             return Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.DPU_CANNOT_REACH_TENANT, f"{lost[1]}.")
         if unused or host not in leases.objects:
@@ -229,10 +234,25 @@ class _Evaluator:
                 message = "The tenant's Leases can't be read."
             return Fact(Subject.LEASE, State.UNKNOWN, message, optional=True)
         if host in leases.expired:
-            message = f"The tenant's Lease ovn-dpu-{host} has expired, so new pods on the host get no network."
-            fact = Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.LEASE_ENDED, "See ovnkube's log on the DPU.")
-            return transient(fact, ready_deadline(self._pods.get(dpu), serving.HOST_GRACE_PERIOD), self._infra.now)
+            return self._expired_lease(dpu, host)
         return Fact(Subject.LEASE, State.HEALTHY, f"The Lease ovn-dpu-{host} is renewed.")
+
+    def _expired_lease(self, dpu: str, host: str) -> Fact:
+        message = f"The tenant's Lease ovn-dpu-{host} has expired, so new pods on the host get no network."
+        fact = Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.LEASE_ENDED, "See ovnkube's log on the DPU.")
+        found = self._service(host).evidence
+        if found is Evidence.WRONG_CLOCK:
+            return fact._replace(
+                remedy=f"The clock of {dpu} is behind: `chronyc sources` there lists its time servers."
+            )
+        if found is Evidence.LEASE_AWAITS_UPDATE:
+            is_rolling = self._daemon_set is not None and self._daemon_set.reason.course is Course.TRANSIENT
+            return fact._replace(
+                state=State.CHANGING if is_rolling else State.UNHEALTHY,
+                message=f"{message} {dpu} waits for the update of its ovnkube. Running pods are not affected.",
+                remedy="VersionAligned and OvnKubeReady show what the update waits for.",
+            )
+        return transient(fact, ready_deadline(self._pods.get(dpu), serving.HOST_GRACE_PERIOD), self._infra.now)
 
 
 def _blocks_drain(drain: Fact) -> bool:

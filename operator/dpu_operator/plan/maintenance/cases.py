@@ -4,13 +4,15 @@ import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import Evaluated, InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import dig, is_ready, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.service import MOVES, Evidence, HostService, Services
 from dpu_operator.plan.maintenance import gate, pods
 from dpu_operator.plan.maintenance.stages import DrainedDpu, DrainedHost, DrainStage, stages
 from dpu_operator.plan.node_index import indexed
-from dpu_operator.plan.nodes.host_label import PROGRESS, HostProgress, dpu_host_label, is_in_transition
+from dpu_operator.plan.nodes.host_label import PROGRESS, HostProgress, dpu_host_label
 from dpu_operator.plan.nodes.mapping import Assignment
 from dpu_operator.plan.reports import report_on
 from dpu_shared import node_report
@@ -53,13 +55,6 @@ class Case:
         """When the DPU was cordoned."""
         return pods.cordoned_at(self.node)
 
-    @property
-    def host_unavailable(self) -> bool:
-        """Whether the host is unavailable for new pods."""
-        if self.host is None:
-            return False
-        return bool(dig(self.host, "spec", "unschedulable") or self.stranded) or not is_ready(self.host)
-
 
 @dataclass(frozen=True, slots=True)
 class Former:
@@ -69,24 +64,23 @@ class Former:
     host: Obj
     node: Obj | None
     """The DPU's Node, if it still exists outside the pool."""
+    kept_because: str = ""
+    """Why the host stays cordoned, as a clause. Empty if it is released."""
 
 
 @dataclass(frozen=True, slots=True)
 class Maintenance:
     """The maintenance state of all hosts of one OVNKubeConfig."""
 
+    budget: Budget
     cases: Evaluated[Case] = ()
     former: tuple[Former, ...] = ()
     stray_gates: tuple[Obj, ...] = ()
     """Drain gate pods that are on no DPU of the pool, and whose finalizer must be removed."""
-    elsewhere: tuple[str, ...] = ()
-    """Other tenant nodes that are cordoned for a DPU of another OVNKubeConfig, a hand-over or a take-back."""
     unknown: str = ""
     """Why the operator cannot act in the tenant, as a clause for a message. Empty if it can."""
     wanted: bool = True
     """Whether `drainHosts` is enabled."""
-    most: int = 1
-    """How many hosts may be unavailable at once."""
 
 
 def needs_cleanup(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj]) -> bool:
@@ -110,6 +104,7 @@ def evaluate(
     mapped: Mapping[str, str],
     current: Mapping[str, Assignment],
     config_hash: str,
+    services: Services,
     most: int,
     wanted: bool = True,
     retired: frozenset[str] = frozenset(),
@@ -123,13 +118,14 @@ def evaluate(
         mapped: the desired tenant node of each DPU.
         current: the published assignments, which the DPUs follow until they receive new ones.
         config_hash: the hash of the host configuration that the agents should have.
+        services: what each host can do.
         most: how many hosts may be unavailable at once.
         wanted: whether to drain hosts. If False, hosts that the operator has cordoned are released.
         retired: the DPUs that no longer serve a host because their OVNKubeConfig is being deleted.
     """
     unknown = _unknown(tenant)
     nodes = {name_of(node): node for node in tenant.nodes}
-    label, stranded = text_at(dpu_host_label(tenant), "key"), set()
+    label = text_at(dpu_host_label(tenant), "key")
     # A node that has its own network again does not wait for its DPU, which may never serve it again.
     taken_back = {name for name, node in nodes.items() if label not in map_at(node, "metadata", "labels")}
     held = {
@@ -139,7 +135,6 @@ def evaluate(
     }
     names = {name_of(node) for node in members}
     gates = gate.gates(infra)
-    serving = {text_at(pod, "spec", "nodeName") for pod in infra.pods if is_ready(pod) and not pods.is_terminating(pod)}
     reports = [_report(node, config_hash) for node in members]
     image = gate.image_of(infra)
     dpus: list[DrainedDpu] = []
@@ -147,25 +142,17 @@ def evaluate(
         name, assigned = name_of(node), current.get(name_of(node))
         host = held.get(name) or (assigned.before or assigned.tenant_node if assigned else "") or mapped.get(name, "")
         if name in retired:
-            # A host that still has the label has no network, so pods scheduled there would never start. It stays
-            # cordoned, and counts as unavailable, until the tenant's administrator removes the label.
-            own_network = label not in map_at(nodes.get(host), "metadata", "labels")
-            stranded |= set() if own_network else {host}
-            dpus.append(DrainedDpu(name, host, serves=own_network))
+            dpus.append(DrainedDpu(name, host, serves=_may_reopen(services.get(host))))
             continue
         # A host with its own network also sends its traffic through the card. The change waits for its hand-over.
         has_host = bool(host) and host not in taken_back
         leaving = wanted and (_drained(node, gates.get(name, ())) or (has_host and _cuts_off(report)))
         guarded = not image or any(map(gate.holds, gates.get(name, ())))
-        serves = name in serving and _serves(node, report, guarded=guarded, wanted=wanted)
+        serves = _is_back(node, report, guarded=guarded, wanted=wanted) and _may_reopen(services.get(host))
         dpus.append(DrainedDpu(name, "" if host in taken_back else host, leaving, serves))
-    there = {
-        dpu.host: _host(nodes[dpu.host], tenant, infra.owner, stranded=dpu.host in stranded)
-        for dpu in dpus
-        if dpu.host in nodes
-    }
-    elsewhere = tuple(host for host, node in nodes.items() if host not in there and takes_slot(node))
-    found = stages(dpus, None if unknown else there, most=most - len(elsewhere))
+    there = {dpu.host: _host(nodes[dpu.host], tenant, infra.owner) for dpu in dpus if dpu.host in nodes}
+    budget = Budget.of(services.values(), most)
+    found = stages(dpus, None if unknown else there, budget)
     emptied = {dpu: name for name, node in nodes.items() if (dpu := _emptied_for(node))}
     if tenant.link.state is not LinkState.UP:
         emptied = {}
@@ -181,18 +168,36 @@ def evaluate(
             agent_waits=_cuts_off(report) and dpu.name not in retired,
             emptied_by_hand_over=dpu.name in emptied and dpu.host in ("", emptied[dpu.name]) and _is_pending(report),
             retired=dpu.name in retired,
-            stranded=label if dpu.name in retired and dpu.host in stranded else "",
+            stranded=label if dpu.name in retired and not dpu.serves else "",
         )
         for node, dpu, report in zip(members, dpus, reports, strict=True)
     )
     former = tuple(
-        Former(dpu, node, None if dpu in names else indexed(infra.nodes).named(dpu))
+        Former(
+            dpu,
+            node,
+            None if dpu in names else indexed(infra.nodes).named(dpu),
+            _why_kept(services[host]) if wanted else "",
+        )
         for host, node in nodes.items()
         if (dpu := held_for(node, infra.owner)) and (dpu not in names or held.get(dpu) != host)
     )
     stray = tuple(pod for dpu, there in gates.items() if dpu not in names for pod in there if gate.holds(pod))
     stray += tuple(pod for pod in gate.unplaced(infra) if pods.is_terminating(pod) or not wanted)
-    return Maintenance(cases, former, stray, elsewhere, unknown, wanted, most)
+    return Maintenance(budget, cases, former, stray, unknown, wanted)
+
+
+def _may_reopen(record: HostService | None) -> bool:
+    """Return whether a drain may end. A hand-over or take-back keeps its host cordoned until that has a network."""
+    if record is None or record.work in MOVES:
+        return True
+    # A Lease stays valid for a while after its DPU was switched off.
+    return record.has_network and record.evidence is not Evidence.RENEWED_LEASE
+
+
+def _why_kept(record: HostService) -> str:
+    """Return why a host stays cordoned after it has lost its DPU, or ''. An administrator's uncordon ends that."""
+    return "" if _may_reopen(record) or not record.is_cordoned else record.evidence_clause
 
 
 def _unknown(tenant: TenantCluster) -> str:
@@ -211,11 +216,6 @@ def _unknown(tenant: TenantCluster) -> str:
 def is_held(node: Obj) -> bool:
     """Return whether any OVNKubeConfig has cordoned this tenant node for a DPU."""
     return bool(text_at(node, "metadata", "annotations", HELD_FOR))
-
-
-def takes_slot(node: Obj) -> bool:
-    """Return whether a tenant node counts against the limits of both drains and hand-overs."""
-    return is_held(node) or is_in_transition(node)
 
 
 def held_for(node: Obj, owner: str) -> str:
@@ -260,8 +260,8 @@ def _cuts_off(report: NodeReport | None) -> bool:
     return report is not None and report.waits_for.exceeds(Disruption.OVS_RESTART)
 
 
-def _serves(node: Obj, report: NodeReport | None, *, guarded: bool, wanted: bool) -> bool:
-    """Return whether a DPU whose ovnkube-node is ready can serve its host again.
+def _is_back(node: Obj, report: NodeReport | None, *, guarded: bool, wanted: bool) -> bool:
+    """Return whether a DPU's own maintenance is over.
 
     If draining is enabled (`wanted`), the DPU first needs a new pod that blocks drains (`guarded`), because another
     drain may follow at once. If draining has been disabled, an agent that waits for a drain would wait forever, but its
@@ -274,10 +274,9 @@ def _serves(node: Obj, report: NodeReport | None, *, guarded: bool, wanted: bool
     return report.can_serve or _cuts_off(report)
 
 
-def _host(node: Obj, tenant: TenantCluster, owner: str, *, stranded: bool) -> DrainedHost:
+def _host(node: Obj, tenant: TenantCluster, owner: str) -> DrainedHost:
     left = _left(node, tenant)
     return DrainedHost(
-        ready=is_ready(node) and not stranded,
         cordoned=bool(dig(node, "spec", "unschedulable")),
         held=bool(held_for(node, owner)),
         left=None if left is None else tuple(name_of(pod) for pod in left),

@@ -8,6 +8,7 @@ from dpu_operator.model.fields import full_name, map_at, text_at
 from dpu_operator.model.kinds import DAEMON_SET, REPLICA_SET, Obj
 from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import HostWork, Patch
+from dpu_operator.model.service import Services
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.conflict import conflict, pool_name
 from dpu_operator.plan.delivery.machineconfig import machine_config_name, ref_of
@@ -33,6 +34,7 @@ def evaluate(
     mapped: Mapping[str, str],
     current: Mapping[str, Assignment],
     host: HostConfig,
+    services: Services,
 ) -> cases.Maintenance | None:
     """Return the drain state of DPUs and hosts, or None if drains are disabled and nothing is left to clean up.
 
@@ -45,13 +47,15 @@ def evaluate(
         infra, tenant,
         members=members, mapped=mapped, current=current, config_hash=host.config_hash(),
         most=settings.MaintenanceSettings.from_spec(infra.spec).max_unavailable, wanted=drained,
-        retired=retired(infra),
+        retired=retired(infra), services=services,
     )  # fmt: skip
 
 
 def in_removal(infra: InfraCluster) -> bool:
-    """Return whether hosts are drained while the pool removes the MachineConfig of a deleted resource."""
-    return _drains_hosts(infra) and _removal_can_drain(infra)
+    """Return whether hosts are drained or tainted while the pool removes the MachineConfig of a deleted resource."""
+    wanted = settings.MaintenanceSettings.from_spec(infra.spec)
+    protects_hosts = wanted.drain_hosts or wanted.taint_hosts
+    return protects_hosts and not is_namespace_terminating(infra) and _removal_can_drain(infra)
 
 
 def _removal_can_drain(infra: InfraCluster) -> bool:
@@ -99,7 +103,7 @@ def host_work(
     In a terminating namespace, undo everything immediately: the kubeconfig and the operator's permissions are about to
     be deleted.
     """
-    if infra.deleting or is_namespace_terminating(infra):
+    if is_namespace_terminating(infra):
         tainting = host_taints.remove_all(infra.owner, tenant.nodes)
     else:
         tainting = tuple(host_taints.steps(infra, taints)) if taints else ()

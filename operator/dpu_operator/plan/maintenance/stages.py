@@ -7,6 +7,9 @@ import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from dpu_operator.model.budget import Budget
+from dpu_operator.model.service import Work
+
 
 @dataclass(frozen=True, slots=True)
 class DrainedDpu:
@@ -18,15 +21,13 @@ class DrainedDpu:
     leaving: bool = False
     """Whether it is being drained, or its agent has a pending change that would disconnect the host."""
     serves: bool = False
-    """Whether it is schedulable, configured since its boot and ready, or its host no longer needs it."""
+    """Whether its maintenance is over and its host has a network."""
 
 
 @dataclass(frozen=True, slots=True)
 class DrainedHost:
     """A tenant node with a DPU."""
 
-    ready: bool = True
-    """Whether it is Ready and has a network."""
     cordoned: bool = False
     held: bool = False
     """Whether the operator has cordoned it for its DPU, according to its annotation."""
@@ -48,27 +49,22 @@ class DrainStage(enum.Enum):
     UNCORDON = "the host is to be uncordoned"
 
 
-_DRAINING = (DrainStage.CORDON, DrainStage.LIST_PODS, DrainStage.EVICT)
-
-
-def stages(dpus: Sequence[DrainedDpu], hosts: Mapping[str, DrainedHost] | None, *, most: int) -> dict[str, DrainStage]:
-    """Return the stage of each DPU, by name.
-
-    `hosts` is None while the tenant's nodes are unknown. At most `most` hosts may be unavailable at once.
-    """
+def stages(
+    dpus: Sequence[DrainedDpu], hosts: Mapping[str, DrainedHost] | None, budget: Budget
+) -> dict[str, DrainStage]:
+    """Return the stage of each DPU, by name. `hosts` is None while the tenant's nodes are unknown."""
     if hosts is None:
         return {dpu.name: _stage_without_tenant(dpu) for dpu in dpus}
     needed = {dpu.host for dpu in dpus if dpu.leaving}
-    away = {dpu.host for dpu in dpus if (host := hosts.get(dpu.host)) and (host.cordoned or not host.ready)}
     found: dict[str, DrainStage] = {}
     for dpu in sorted(dpus, key=lambda dpu: dpu.name):
         host = hosts.get(dpu.host)
-        stage = _stage(dpu, host, room=len(away) - (dpu.host in away) < most)
+        stage = _stage(dpu, host, room=budget.room(Work.DRAIN, dpu.host) > 0)
         if stage is DrainStage.UNCORDON and dpu.host in needed:
             stage = DrainStage.RETURNING  # two DPUs briefly share a host while the mapping changes
         found[dpu.name] = stage
-        if stage in _DRAINING:
-            away.add(dpu.host)
+        if stage is DrainStage.CORDON:
+            budget = budget.with_work(dpu.host, Work.DRAIN)
     return found
 
 
@@ -87,8 +83,7 @@ def _stage(dpu: DrainedDpu, host: DrainedHost | None, *, room: bool) -> DrainSta
         # Wait until the host has been observed: another controller may be draining it too.
         return DrainStage.UNCORDON if dpu.serves and host.left is not None else DrainStage.RETURNING
     if not (host.held and host.cordoned):
-        # A host that is already down loses nothing, and its DPU may be what needs the repair.
-        return DrainStage.CORDON if room or not host.ready else DrainStage.QUEUED
+        return DrainStage.CORDON if room else DrainStage.QUEUED
     if host.left is None:
         return DrainStage.LIST_PODS
     return DrainStage.EVICT if host.left else DrainStage.RELEASED

@@ -3,8 +3,9 @@
 import datetime as dt
 from collections.abc import Iterable, Sequence
 
+from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import dig, is_ready, map_at, name_of, parse_time, text_at
+from dpu_operator.model.fields import dig, map_at, name_of, parse_time, text_at
 from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, HostWork, NodeNote, Patch
@@ -13,6 +14,7 @@ from dpu_operator.plan.maintenance import gate, pods
 from dpu_operator.plan.maintenance.cases import HELD_FOR, Case, Maintenance, drain_signal, held_for
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
 from dpu_operator.plan.maintenance.stages import DrainStage
+from dpu_operator.plan.nodes.host_label import is_in_transition
 from dpu_operator.plan.reports import report_on
 from dpu_shared import node_report
 
@@ -37,13 +39,13 @@ def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -
     maintenances = by_node(tenant.maintenances or ())
     for case in maintenance.cases:
         steps += _on_dpu(case, infra.now, wanted=maintenance.wanted and not case.retired)
-        steps += _on_host(infra, tenant, case, maintenance.most, maintenances.get(case.dpu.host, ()))
+        steps += _on_host(infra, tenant, case, maintenance.budget, maintenances.get(case.dpu.host, ()))
     for pod in maintenance.stray_gates:
         steps.append(gate.opened(pod, "It protects no DPU of the pool."))
     for dpu in maintenance.former:
         if dpu.node is not None and drain_signal(dpu.node):
             steps += _on_agent(dpu.node, infra.now)
-        elif not maintenance.unknown and name_of(dpu.host) in tenant.workloads:
+        elif not (maintenance.unknown or dpu.kept_because) and name_of(dpu.host) in tenant.workloads:
             why = f"{dpu.name} no longer serves it."
             steps += _give_back(infra.owner, maintenances.get(name_of(dpu.host), ()), dpu.host, why)
     idle = (DrainStage.SERVING, DrainStage.UNKNOWN, DrainStage.QUEUED)
@@ -153,14 +155,14 @@ def wake_at(tenant: TenantCluster, maintenance: Maintenance, now: dt.datetime) -
 
 
 def _on_host(
-    infra: InfraCluster, tenant: TenantCluster, case: Case, most: int, there: Sequence[Obj]
+    infra: InfraCluster, tenant: TenantCluster, case: Case, budget: Budget, there: Sequence[Obj]
 ) -> Iterable[HostStep]:
     """Yield the steps that cordon, drain or restore one host. `there` are its existing NodeMaintenances."""
     if case.host is None:
         return
     match case.stage:
         case DrainStage.CORDON:
-            yield _hold(infra, case.host, case.dpu.name, most)
+            yield _hold(infra, case.host, case.dpu.name, budget)
         case DrainStage.EVICT if (other := _maintainer(infra, tenant, case, there)) is not None:
             yield from other
         case DrainStage.EVICT:
@@ -173,7 +175,7 @@ def _on_host(
             yield from _give_back(infra.owner, there, case.host, why)
 
 
-def _hold(infra: InfraCluster, host: Obj, dpu: str, most: int) -> HostStep:
+def _hold(infra: InfraCluster, host: Obj, dpu: str, budget: Budget) -> HostStep:
     """Return the patch that cordons the host. It also records for which DPU, and whether it was already cordoned."""
     notes = map_at(host, "metadata", "annotations")
     # If the host was uncordoned manually during the drain, that overrides what was recorded before.
@@ -188,11 +190,8 @@ def _hold(infra: InfraCluster, host: Obj, dpu: str, most: int) -> HostStep:
         marks[EXCLUDED], labels[REMEDIATION] = "true", "true"
     body = {"metadata": _same(host) | {"annotations": marks, "labels": labels}, "spec": {"unschedulable": True}}
     why = f"Draining the node because its DPU {dpu} is about to go down."
-    return Patch(
-        Ref(NODE, None, name_of(host)), body, why, in_tenant=True,
-        # A host that is already down does not count against the limit.
-        max_cordoned=most if is_ready(host) else 0, note=_note(host, Reason.HOST_DRAINING, why),
-    )  # fmt: skip
+    note = _note(host, Reason.HOST_DRAINING, why)
+    return Patch(Ref(NODE, None, name_of(host)), body, why, in_tenant=True, budget=budget, note=note)
 
 
 def _note(host: Obj, reason: Reason, why: str) -> NodeNote:
@@ -263,6 +262,11 @@ def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterabl
         for each in ours:
             if not pods.is_terminating(each):
                 yield Delete(Ref(NODE_MAINTENANCE, None, name_of(each)), text_at(each, "metadata", "uid"), why)
+        return
+    if is_in_transition(host):
+        # The hand-over or take-back still needs the cordon and the label, and removes them at its end.
+        body = {"metadata": _same(host) | {"annotations": dict.fromkeys((HELD_FOR, CORDONED_BEFORE, DRAINED_SINCE))}}
+        yield Patch(Ref(NODE, None, name_of(host)), body, why, in_tenant=True)
         return
     others = any(not pods.is_terminating(each) for each in there)
     stays = before == _AGAIN or (cordoned and (others or before == "true"))

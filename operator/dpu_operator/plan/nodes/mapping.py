@@ -87,6 +87,11 @@ class NodeMapping:
         return {dpu: entry.tenant_node for dpu, entry in self.entries.items()}
 
     @cached_property
+    def dpus(self) -> dict[str, str]:
+        """The DPU of each tenant node, except one whose pod still serves another node."""
+        return {host: dpu for dpu, host in self.tenant_nodes.items() if dpu not in self.changing}
+
+    @cached_property
     def claimed(self) -> frozenset[str]:
         """The tenant nodes that DPUs are mapped to, including those that they cannot serve."""
         return frozenset((*self.tenant_nodes.values(), *self.rejected.values()))

@@ -54,7 +54,7 @@ def _at_rest(situation: Situation, records: Evaluated[Health]) -> Iterator[tuple
     infra = situation.infra
     pods = by_node(infra.pods)
     steady = waiting.steady_pods(situation.daemon_set, infra.pods, infra.now)
-    hosts = {name_of(node) for node in situation.tenant.nodes if _is_in_use(node)}
+    hosts = {host for host, each in situation.services.items() if each.is_available}
     busy = {*_drained(situation), *_rebooted(situation)}
     for node, record in zip(situation.members, records, strict=False):
         own = pods.get(record.dpu, ())

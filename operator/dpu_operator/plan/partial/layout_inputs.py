@@ -12,7 +12,7 @@ from dpu_operator.model.fields import labels_of, map_at, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TAINTED_BY
 from dpu_operator.plan.delivery.conflict import claim_of
-from dpu_operator.plan.health.hosts import sibling_dpus
+from dpu_operator.plan.health.hosts import awaits_sibling
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.nodes.spare_nodes import lasting_taints
@@ -44,7 +44,8 @@ def of_clusters(infra: InfraCluster, tenant: TenantCluster) -> object:
     reduced = {
         "config": (_without_status(infra.config), text_at(infra.config, "status", "topology")),
         "others": [(_without_status(other), claim_of(other)) for other in infra.others],
-        "siblings": sibling_dpus(infra, tenant),
+        "awaits_sibling": awaits_sibling(infra, tenant),
+        "has_read_leases": tenant.leases.read_at is not None,
         "pool": (infra.pool.visibility, _without_status(infra.pool.object or {})),
         "live": {ref: _without_status(obj) for ref, obj in infra.live.items()},
     }

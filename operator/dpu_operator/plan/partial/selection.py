@@ -12,7 +12,7 @@ from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.health import Health
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.conditions.situation import Situation
-from dpu_operator.plan.maintenance.cases import held_for, takes_slot
+from dpu_operator.plan.maintenance.cases import held_for
 from dpu_operator.plan.maintenance.taints import tainted_by
 from dpu_operator.plan.node_index import Nodes, indexed
 from dpu_operator.plan.partial import at_rest
@@ -36,7 +36,8 @@ class Selection:
         self._dpus = {host: dpu for dpu, host in self._hosts.items()}
         self._without_dpu = situation.hosts_without_dpu
         self._positions = {name_of(node): position for position, node in enumerate(tenant.nodes)}
-        self._held = {name_of(node) for node in tenant.nodes if takes_slot(node) or tainted_by(node)}
+        self._marked = {name_of(node) for node in tenant.nodes if tainted_by(node)}
+        self._marked |= {host for host, each in situation.services.items() if not each.is_available}
 
     @property
     def at_rest(self) -> AbstractSet[str]:
@@ -45,7 +46,7 @@ class Selection:
 
     def of(self, infra: InfraCluster, tenant: TenantCluster, changes: Changes) -> tuple[InfraCluster, TenantCluster]:
         """Reduce a later snapshot to the DPUs that need evaluating. It must have the same nodes in the same order."""
-        hosts = {*self._held, *self._without_dpu, *tenant.host_pods, *_node_names(tenant.starting_pods)}
+        hosts = {*self._marked, *self._without_dpu, *tenant.host_pods, *_node_names(tenant.starting_pods)}
         hosts |= tenant.leases.expired
         hosts |= {change.name for change in changes.tenant_nodes}
         dpus = self._busy | {change.name for change in changes.nodes if change.name in self.at_rest}

@@ -20,6 +20,7 @@ from dpu_operator.plan.nodes.overrides import override_variables
 from dpu_operator.plan.ovnkube import node_certificates
 from dpu_operator.plan.pods import crashes, serving, underlay
 from dpu_operator.plan.pods.diagnosis import ServedHost, describe, diagnose
+from dpu_operator.plan.pods.rollout import is_status_current
 from dpu_operator.plan.pods.symptoms import (
     DPU_HOST_ADDR,
     MGMT_PORT,
@@ -261,6 +262,15 @@ def current_pods(daemon_set: Obj, pods: Iterable[Obj]) -> frozenset[str]:
         newest = list(pods)
     same = (pod for pod in pods if text_at(pod, "metadata", "labels", HASH_LABEL) in hashes)
     return frozenset(name_of(pod) for pod in (*newest, *same))
+
+
+def outdated_pods(daemon_set: Obj, pods: Sequence[Obj]) -> frozenset[str]:
+    """Return the names of the pods that a rollout has yet to replace."""
+    if serving.notes_of(daemon_set) is None:
+        return frozenset()
+    if not is_status_current(daemon_set):
+        daemon_set = daemon_set | {"status": {"updatedNumberScheduled": 0}}  # it describes the previous revision
+    return frozenset(map(name_of, pods)) - current_pods(daemon_set, pods)
 
 
 def steady_pods(daemon_set: Obj | None, pods: Sequence[Obj], now: dt.datetime) -> set[str]:

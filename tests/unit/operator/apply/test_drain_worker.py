@@ -9,6 +9,7 @@ import pytest
 from dpu_operator.apply import drain_worker
 from dpu_operator.apply.drain_worker import DrainWorker, is_empty, restore_all_hosts
 from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.model.budget import Budget
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, NODE, NODE_MAINTENANCE, POD
 from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, NodeNote, Patch
@@ -106,7 +107,7 @@ async def test_resources_of_one_tenant_share_the_cordon_limit(bench, most):
 
     def take(name):
         body = {"metadata": {"annotations": {HELD_FOR: f"x/{name} dpu"}}, "spec": {"unschedulable": True}}
-        return Patch(Ref(NODE, None, name), body, "It is drained.", in_tenant=True, max_cordoned=most)
+        return Patch(Ref(NODE, None, name), body, "It is drained.", in_tenant=True, budget=Budget(most, {}))
 
     await asyncio.gather(bench.do(take("host-0")), other.do(take("host-1")))
     nodes = [bench.tenant.objects[Ref(NODE, None, f"host-{index}")] for index in range(2)]

@@ -16,7 +16,14 @@ WEBHOOK = {
     "kind": VALIDATING_WEBHOOK.kind,
     "metadata": {"name": "unrelated"},
 }
-ONLY_OPERATORS_KNOW = {"node_credential", "dpu_permissions", "lookups", "queries_registries", "pods_visibility"}
+ONLY_OPERATORS_KNOW = {
+    "siblings",
+    "node_credential",
+    "dpu_permissions",
+    "lookups",
+    "queries_registries",
+    "pods_visibility",
+}
 
 
 async def test_tenant_is_the_same_from_watches_lists_and_a_folder(monkeypatch):

@@ -28,6 +28,13 @@ from dpu_operator.plan.tenant.topology import (
 from dpu_operator.plan.tenant.updates import offered
 
 _LAST_CENTRAL = (4, 13)
+_MAY_HAVE_LEASES = (4, 22)
+_HAS_LEASES = (4, 23)
+_LEASE_WARNING = (
+    "Warning: in the first release with Leases, a host can't start pods from 40 s after its own update until its DPU "
+    "has restarted ovnkube. After the first DPU, those of all waiting hosts are updated at once. Running pods keep "
+    "their network. Do not upgrade before the DPUs' image is available."
+)
 _NAMES = ("upgrade", "next image", "next hosts", "functions")
 
 
@@ -48,10 +55,13 @@ def upgrade_lines(
     if detection.topology is None or minor_of(detection.version) is None:
         unknown = "This is checked once the tenant's release is known."
         return [tenant_line(name, CheckResult.UNKNOWN, unknown) for name in _NAMES]
+    result, hosts = _hosts(infra, members, release)
+    if _may_add_leases(detection.version, release):
+        hosts = f"{hosts} {_LEASE_WARNING}"
     return [
         tenant_line("upgrade", *_upgrade_path(infra, detection, tenant, release)),
         tenant_line("next image", *_image(infra, tenant, detection, release, unread)),
-        tenant_line("next hosts", *_hosts(infra, members, release)),
+        tenant_line("next hosts", result, hosts),
         tenant_line("functions", *_functions(infra, tenant, members)),
     ]
 
@@ -158,6 +168,13 @@ def _hosts(infra: InfraCluster, members: Evaluated[Obj], release: str) -> tuple[
         f"{pool_state.size(infra)} DPUs restart their ovnkube: one first, {then}, the next when the previous ones "
         f"serve their hosts. The rollout stops at the first DPU that fails. {unreadable}"
     ).rstrip()
+
+
+def _may_add_leases(present: str, release: str) -> bool:
+    """Return whether hosts may get a Lease (ovn-kubernetes 8871cd9ce). Any update of 4.22 can bring that commit."""
+    may_lack_them = (minor_of(present) or (0, 0)) < _HAS_LEASES
+    may_get_them = (minor_of(release) or (0, 0)) >= _MAY_HAVE_LEASES
+    return may_lack_them and may_get_them and is_newer(release, present)
 
 
 def _functions(infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Obj]) -> tuple[CheckResult, str]:

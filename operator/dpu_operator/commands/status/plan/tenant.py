@@ -16,7 +16,7 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import host_drain_proceeds, host_pods_connected
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.health import capacity, findings, records
+from dpu_operator.plan.health import capacity, findings, records, service
 from dpu_operator.plan.health.capacity import Capacity
 from dpu_operator.plan.health.causes import independent
 from dpu_operator.plan.health.hosts import Hosts
@@ -77,7 +77,10 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     published = map_at(infra.config, "status", "findings")
     known = findings.read(published) if published else findings.Findings(common=tuple(_unpublished(conditions)))
     known = dataclasses.replace(known, current=infra.operator_running is True)
-    health = records.evaluate(infra, tenant, mapping=mapping, waits=waits, conditions=conditions, findings=known)
+    services = service.evaluate(infra, tenant, mapping.dpus, known.hosts_without_dpu)
+    health = records.evaluate(
+        infra, tenant, mapping=mapping, waits=waits, conditions=conditions, findings=known, services=services
+    )
     nodes = {name_of(node): is_ready(node) for node in tenant.nodes}
     functions = capacity.by_dpu(infra, tenant, mapping.tenant_nodes)
     reports = {name_of(node): underlay.report_of(node) for node in members}
@@ -126,6 +129,10 @@ def as_data(tenant: TenantStatus, record: Health, *, with_cause: bool = False) -
         "release": tenant.releases.get(record.dpu, ""),
         "health": str(record.state),
         "service": str(record.service),
+        "evidence": str(record.host_service.evidence),
+        "traffic": str(record.host_service.traffic),
+        "startsPods": record.host_service.starts_pods,
+        "work": str(record.host_service.work or ""),
         "virtualFunctions": tenant.functions.get(record.dpu, Capacity())._asdict(),
         "needsAdministrator": record.needs_administrator,
         "ok": cause is None,

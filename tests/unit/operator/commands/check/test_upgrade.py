@@ -11,6 +11,7 @@ from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibili
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
+from tests.unit.operator.plan.pods import releases
 from tests.unit.operator.plan.worlds import (
     at_release,
     central_tenant,
@@ -178,6 +179,15 @@ def test_multi_arch_release_needs_no_registry_lookup():
     for infra in (infra_at_release("4.20.3"), with_lookup(dead, infra_at_release("4.20.3"))):
         found = lines("4.21.0", tenant, infra)["next image"]
         assert (found.result, "tenant's own images" in found.message) == (CheckResult.OK, True)
+
+
+@pytest.mark.parametrize(
+    ("present", "release", "warns"),
+    [("4.20.3", "4.21.0", False), ("4.21.3", "4.22.0", True), ("4.22.3", "5.0.1", True), ("4.23.1", "4.23.2", False)],
+)
+def test_first_release_with_leases_is_announced(present, release, warns):
+    tenant = releases.tenant(present, present, present, present)
+    assert ("first release with Leases" in lines(release, tenant)["next hosts"].message) == warns
 
 
 def test_rollout_pace_and_unready_dpus_are_reported():

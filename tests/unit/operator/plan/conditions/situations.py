@@ -23,6 +23,8 @@ def situation(**changes):
         "features": Features(),
         "mapping": NodeMapping(),
         "hosts_without_dpu": (),
+        "services": {},
+        "rollout_awaits": (),
         "host": HostConfig(),
         "delivery": None,
         "delivery_problem": None,

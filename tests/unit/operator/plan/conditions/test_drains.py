@@ -137,7 +137,7 @@ def test_wait_for_tenant_or_other_hosts_is_reported():
     )
     world = draining()
     world.run_event("administrator", "dpu-1", 0)
-    assert "because other hosts are cordoned or not Ready: host-1." in drains(world)
+    assert "because other hosts are unavailable: host-1 (it is cordoned)." in drains(world)
 
 
 def evicting():
@@ -183,7 +183,7 @@ def test_dpu_waiting_for_another_drain_is_reported():
     for _ in range(2):
         world.run_event("drain", "dpu-1", 0)
     assert drains(world).startswith(
-        "False dpu-1 is waiting to go down, because other hosts are cordoned or not Ready: host-0."
+        "False dpu-1 is waiting to go down, because other hosts are unavailable: host-0 (it is drained for its DPU)."
     )
 
 

@@ -238,7 +238,9 @@ def hosts(*nodes, complete=True):
         return hosts_configured.condition(infra_with(config()), ())
     in_pool = [each | {"metadata": each["metadata"] | {"labels": {role_label("dpu"): ""}}} for each in nodes]
     infra = dataclasses.replace(healthy_infra(), nodes=tuple(in_pool))
-    found = records.evaluate(infra, UNSEEN_TENANT, mapping=NodeMapping(), waits=(), conditions=(), findings=Findings())
+    found = records.evaluate(
+        infra, UNSEEN_TENANT, mapping=NodeMapping(), waits=(), conditions=(), findings=Findings(), services={}
+    )
     return hosts_configured.condition(infra, found)
 
 

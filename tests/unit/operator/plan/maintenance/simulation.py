@@ -20,11 +20,13 @@ from dpu_operator.model.clusters import (
 )
 from dpu_operator.model.fields import is_ready
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, NODE, NODE_MAINTENANCE, POD, Obj
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostWork, Patch
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.health import drains as drain_facts
+from dpu_operator.plan.health import service
 from dpu_operator.plan.maintenance import cases, gate, host_drains, steps
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
@@ -194,6 +196,7 @@ class Simulation:
             nodes=tuple(seen(NODE, infra=True)),
             live_complete=True,
             pods=tuple(p for p in pods if p["metadata"]["labels"]["app"] == "ovnkube-node"),
+            pods_visibility=Visibility.PRESENT,
             gate_pods=tuple(p for p in pods if p["metadata"]["labels"]["app"] == GATE),
             gates_complete=True,
             images={"agent": "agent:1"},
@@ -206,6 +209,7 @@ class Simulation:
             nodes=tuple(seen(NODE, infra=False)),
             nodes_visibility=Visibility.PRESENT,
             workloads={host: tuple(p for p in running if p["spec"]["nodeName"] == host) for host in self.watched},
+            leases=HostLeases({}, self.now),
             drain_permissions=DrainPermissions(()),
             maintenances=tuple(seen(NODE_MAINTENANCE, infra=False)) if self.abandoned else None,
         )
@@ -217,10 +221,12 @@ class Simulation:
         if not (self.wanted or cases.needs_cleanup(infra, tenant, members)):
             return None
         mapped = {dpu: host_name(dpu) for dpu in self.members}
+        dpus = {host: dpu for dpu, host in mapped.items()}
+        services = service.evaluate(infra, tenant, dpus, [host_name(dpu) for dpu in DPUS if dpu not in mapped])
         return cases.evaluate(
             infra, tenant,
             members=members, mapped=mapped, current={}, config_hash=HASH, most=self.most, wanted=self.wanted,
-            retired=host_drains.retired(infra),
+            retired=host_drains.retired(infra), services=services,
         )  # fmt: skip
 
     def plan(self, old=0):

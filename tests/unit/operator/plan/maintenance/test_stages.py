@@ -4,6 +4,8 @@ import dataclasses
 
 import pytest
 
+from dpu_operator.model.budget import Budget
+from dpu_operator.model.service import Work
 from dpu_operator.plan.maintenance.stages import DrainedDpu, DrainedHost, DrainStage, stages
 
 SERVES = DrainedDpu("dpu-0", "host-0", serves=True)
@@ -11,13 +13,12 @@ LEAVES = DrainedDpu("dpu-0", "host-0", leaving=True)
 DOWN = DrainedDpu("dpu-0", "host-0")
 USED = DrainedHost(left=("web",))
 HELD = DrainedHost(cordoned=True, held=True, left=())
+FREE = Budget(1, {})
+FULL = FREE.with_work("host-1", Work.DRAIN)
 
 
-def stage(dpu, host, *others, most=1):
-    """Return the stage of one DPU, next to other DPUs that serve the hosts in `others`."""
-    dpus = [dpu, *(DrainedDpu(f"dpu-{n}", f"host-{n}", serves=True) for n in range(1, len(others) + 1))]
-    hosts = {f"host-{n}": other for n, other in enumerate(others, 1)} | ({} if host is None else {"host-0": host})
-    return stages(dpus, hosts, most=most)["dpu-0"]
+def stage(dpu, host, budget=FREE):
+    return stages([dpu], {} if host is None else {"host-0": host}, budget)["dpu-0"]
 
 
 @pytest.mark.parametrize(
@@ -71,46 +72,29 @@ def test_stage_follows_from_dpu_and_host_state(dpu, host, expected):
     assert stage(dpu, host) is expected
 
 
-@pytest.mark.parametrize(
-    ("other", "expected"),
-    [
-        pytest.param(DrainedHost(), DrainStage.CORDON, id="one that is in use"),
-        pytest.param(DrainedHost(cordoned=True), DrainStage.QUEUED, id="one that is cordoned"),
-        pytest.param(DrainedHost(ready=False), DrainStage.QUEUED, id="one that is not Ready"),
-    ],
-)
-def test_host_is_drained_only_if_no_other_is_down(other, expected):
-    assert stage(LEAVES, USED, other) is expected
-    assert stage(LEAVES, USED, other, most=2) is DrainStage.CORDON
-    assert stage(LEAVES, USED, other, other, most=3) is DrainStage.CORDON
-
-
-def test_host_that_is_already_down_does_not_queue():
-    assert stage(LEAVES, DrainedHost(ready=False), DrainedHost(cordoned=True)) is DrainStage.CORDON
-
-
-def test_uncordoned_held_host_queues_like_any_other():
-    assert stage(LEAVES, DrainedHost(held=True), DrainedHost(cordoned=True)) is DrainStage.QUEUED
+@pytest.mark.parametrize("host", [USED, DrainedHost(held=True)], ids=["in use", "uncordoned by hand"])
+def test_host_queues_while_the_budget_is_used_up(host):
+    assert stage(LEAVES, host, FULL) is DrainStage.QUEUED
 
 
 @pytest.mark.parametrize("most", [1, 2, 3])
 def test_concurrent_drains_respect_max_unavailable(most):
     dpus = [DrainedDpu(f"dpu-{n}", f"host-{n}", leaving=True) for n in (2, 0, 1)]
-    found = stages(dpus, {dpu.host: USED for dpu in dpus}, most=most)
+    found = stages(dpus, {dpu.host: USED for dpu in dpus}, Budget(most, {}))
     assert [found[f"dpu-{n}"] for n in range(3)] == [DrainStage.CORDON] * most + [DrainStage.QUEUED] * (3 - most)
 
 
 def test_unknown_hosts_release_only_unmapped_dpus():
-    assert stages([LEAVES], None, most=1) == {"dpu-0": DrainStage.UNKNOWN}
-    assert stages([DrainedDpu("dpu-0", leaving=True)], None, most=1) == {"dpu-0": DrainStage.RELEASED}
-    assert stages([SERVES], None, most=1) == {"dpu-0": DrainStage.SERVING}
+    assert stages([LEAVES], None, FREE) == {"dpu-0": DrainStage.UNKNOWN}
+    assert stages([DrainedDpu("dpu-0", leaving=True)], None, FREE) == {"dpu-0": DrainStage.RELEASED}
+    assert stages([SERVES], None, FREE) == {"dpu-0": DrainStage.SERVING}
 
 
 def test_shared_host_stays_cordoned_while_a_dpu_leaves():
     """A host briefly has two DPUs when an administrator changes the mapping."""
     other = DrainedDpu("dpu-1", "host-0", serves=True)
-    assert stages([LEAVES, other], {"host-0": HELD}, most=1) == {
+    assert stages([LEAVES, other], {"host-0": HELD}, FREE) == {
         "dpu-0": DrainStage.RELEASED,
         "dpu-1": DrainStage.RETURNING,
     }
-    assert stages([DOWN, other], {"host-0": HELD}, most=1)["dpu-1"] is DrainStage.UNCORDON
+    assert stages([DOWN, other], {"host-0": HELD}, FREE)["dpu-1"] is DrainStage.UNCORDON

@@ -168,14 +168,17 @@ def test_removed_hold_annotation_is_restored():
 # pool membership, and disabling drains
 
 
-def test_dpu_leaving_the_pool_releases_gate_and_host():
+def test_dpu_leaving_the_pool_releases_its_gate_but_not_its_host():
     world = draining()
     iterate(world)
     world.run_event("pool", "dpu-0", 0)
-    assert sorted(iterate(world)) == [f"Patch {GATE}-dpu-0", "Patch host-0"]
-    assert (notes(world), cordoned(world)) == ({}, False)
+    assert iterate(world) == [f"Patch {GATE}-dpu-0"]
+    assert cordoned(world)
     world.run_event("drain", "dpu-0", 0)
     assert world.drains["dpu-0"] == "done"
+    world.tenant.patch_now(Ref(NODE, None, "host-0"), {"spec": {"unschedulable": None}})
+    iterate(world)
+    assert (notes(world), cordoned(world)) == ({}, False), "an administrator's uncordon ends the drain"
 
 
 def test_gate_of_an_earlier_version_gets_a_finalizer():

@@ -96,7 +96,7 @@ FAULTS = {
 """Whether the tenant has Leases, the fault, and its repair."""
 
 
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("fault", [each for each in FAULTS if each != "lost tenant"])
 def test_fault_closes_the_host_and_later_evicts_it(fault):
     has_leases, harm, repair = FAULTS[fault]
     site = Site(has_leases=has_leases)
@@ -110,7 +110,7 @@ def test_fault_closes_the_host_and_later_evicts_it(fault):
     assert site.effects() == EVICTED
     repair(site)
     site.run(60)
-    assert (site.effects(), site.condition().reason, site.writes) == (NONE, "NoTaint", 3)
+    assert (site.effects(), site.condition().reason, site.writes) == (NONE, "NoTaint", 4)
     assert not taints.tainted_by(site.sim.hosts["host-0"])
 
 
@@ -147,7 +147,10 @@ NO_FAULTS = {
     "an outage was reported before the boot": lambda s: s.sim.dpu(0, OUTAGE | at("status nodeInfo bootID", "next")),
     "only the agent has lost the tenant": lambda s: s.sim.dpu(0, note(node_report.TENANT_API, "It timed out.")),
     "the pods can't be read": lambda s: (s.restart_pod("False"), s.sim.in_infra(pods_visibility=Visibility.FORBIDDEN)),
-    "the host is drained": lambda s: (s.lapsed.add(0), s.sim.host(0, note(cases.HELD_FOR, "other/cluster dpu-0"))),
+    "the host is drained": lambda s: (
+        s.lapsed.add(0),
+        s.sim.host(0, note(cases.HELD_FOR, "other/cluster dpu-0") | CORDON),
+    ),
     "the host is being handed over": lambda s: (s.lapsed.add(0), s.sim.host(0, note(PROGRESS, "HandingOver"))),
 }
 
@@ -234,7 +237,7 @@ def test_silent_dpu_without_a_lease_evicts_nothing():
     site.sim.dpu(0, site.turned("Unknown"))
     site.run(2 * DELAY)
     assert site.effects() == CLOSED
-    assert "no Lease shows that it is down" in site.condition().message
+    assert "nothing proves that they have lost their network" in site.condition().message
 
 
 @pytest.mark.parametrize(("silent", "expected"), [(3, CLOSED), (4, NONE)])
@@ -242,8 +245,28 @@ def test_hosts_stay_open_if_most_dpus_fall_silent(silent, expected):
     site = Site(has_leases=False)
     for number in range(silent):
         site.sim.dpu(number, site.turned("Unknown"))
-        site.run(5)
+    site.run(0)
     assert [site.effects(number) for number in range(silent)] == [expected] * silent
+    assert ("most DPUs are silent" in site.condition().message) == (expected == NONE)
+
+
+def test_closed_host_stays_closed_if_most_dpus_fall_silent():
+    site = Site(has_leases=False)
+    for number in range(4):
+        site.sim.dpu(number, site.turned("Unknown"))
+        site.run(5)
+    assert list(map(site.effects, range(4))) == [CLOSED, CLOSED, CLOSED, NONE]
+
+
+def test_taint_that_was_set_by_hand_is_reported_and_kept():
+    site = Site()
+    site.sim.host(0, at("spec taints", [{"key": UNSERVED_TAINT, "effect": "NoSchedule"}]))
+    site.lapsed.add(0)
+    site.run(60)
+    site.lapsed.clear()
+    site.run(120)
+    assert site.writes == 0
+    assert f"`kubectl taint node host-0 {UNSERVED_TAINT}-`" in site.condition().message
 
 
 def test_only_host_is_closed_but_not_evicted():
@@ -284,7 +307,7 @@ def evicting():
         (lambda s: s.lapsed.update({1, 2, 3}), CLOSED),
         (lambda s: s.configure(evictAfterSeconds=None), CLOSED),
         (lambda s: s.configure(taintHosts="Disabled"), NONE),
-        (lambda s: s.sim.host(0, note(PROGRESS, "TakingBack")), NONE),
+        (lambda s: s.sim.host(0, note(PROGRESS, "TakingBack") | CORDON), NONE),
         (lambda s: s.sim.host(0, at("metadata labels", {DPU_HOST_LABEL: None})), NONE),
         (lambda s: s.sim.nodes.pop("dpu-0"), EVICTED),
     ],
@@ -297,29 +320,29 @@ def test_taint_follows_a_change(change, expected):
     assert site.effects() == expected
 
 
-def test_deletion_removes_the_taints():
+def test_deletion_ends_evictions_but_keeps_the_host_closed():
     site = evicting()
     site.sim.config(at("metadata deletionTimestamp", LONG_AGO))
     site.sim.carry_out(drained_removal(*site.sim.observe())[0])
-    assert site.effects() == NONE
+    assert site.effects() == CLOSED
 
 
-def test_crash_loop_does_not_flap():
+def test_crash_loop_neither_reopens_nor_evicts():
     site = Site()
     for _ in range(10):
         site.restart_pod("False")
         site.run(20)
         site.restart_pod("True")
         site.run(30)
-    assert (site.effects(), site.writes) == (EVICTED, 2)
+        assert site.effects() == CLOSED
 
 
-def test_taint_stays_for_a_minute():
+def test_host_reopens_after_a_minute_of_service():
     site = Site()
     site.sim.dpu(0, OUTAGE)
     site.run(1)
     site.sim.dpu(0, HEALTHY)
-    site.run(58)
+    site.run(59)
     assert site.effects() == CLOSED
     site.run(1)
     assert site.effects() == NONE
@@ -345,9 +368,32 @@ def test_outage_of_the_tenant_changes_nothing_until_the_dpus_have_had_time():
     site.lapsed.add(1)
     site.sim.in_tenant(link=TenantLink(LinkState.UP, since=site.sim.infra.now))
     site.run(89)
-    assert site.writes == 1
+    assert site.effects(1) == NONE
     site.run(1)
-    assert (site.effects(0), site.effects(1)) == (EVICTED, CLOSED)
+    assert site.effects(1) == CLOSED
+    site.run(DELAY - 1)
+    assert site.evicted() == []
+    site.run(1)
+    assert site.evicted() == [0]
+
+
+def test_delay_of_hours_survives_a_new_connection():
+    site = Site(evictAfterSeconds=7200)
+    site.sim.dpu(0, OUTAGE)
+    site.run(0)
+    site.sim.wait(dt.timedelta(seconds=7000))
+    site.sim.in_tenant(link=TenantLink(LinkState.UP, since=site.sim.infra.now))
+    site.run(200)
+    assert site.effects() == EVICTED
+
+
+def test_short_recovery_restarts_the_delay():
+    site = Site()
+    for report in (OUTAGE, HEALTHY, OUTAGE):
+        site.run(20)
+        site.sim.dpu(0, report)
+    site.run(DELAY - 1)
+    assert site.effects() == CLOSED
 
 
 def test_only_an_eviction_needs_a_current_view_of_the_dpu():

@@ -10,6 +10,7 @@ from dpu_operator.model.clusters import LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import CREDENTIAL_ANNOTATION, GENERATION_ANNOTATION, TENANT_NODE_ANNOTATION, Ref
 from dpu_operator.model.planned import CertificateOrder
+from dpu_operator.model.service import Claim
 from dpu_operator.plan.nodes.variables import bindings
 from dpu_operator.plan.ovnkube.node_certificates import signing_request
 from dpu_shared.errors import UserError
@@ -82,7 +83,7 @@ def test_only_a_valid_certificate_ends_the_order(world, case):
         lambda world: world.link(LinkState.DOWN),
         lambda world: world.infra_changes.update(node_credential_unverified=True),
         lambda world: world.server.remove(config_map("ovnkube-node-env")),
-        lambda world: world.infra_changes.update(claimed_by_others={"other/cluster": frozenset({"dpu-host-0"})}),
+        lambda world: world.infra_changes.update(siblings={"other/cluster": Claim(frozenset({"dpu-host-0"}))}),
     ],
     ids=["tenant is down", "token may be another cluster's", "binding is not stored", "another resource has the host"],
 )

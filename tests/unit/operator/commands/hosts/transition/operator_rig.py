@@ -11,7 +11,9 @@ from dpu_operator.hosts.plan import impersonation
 from dpu_operator.hosts.plan.spec_diff import diff_spec
 from dpu_operator.hosts.plan.status_report import PassResult, StatusBuilder
 from dpu_operator.model.checks import CheckLine, CheckResult
+from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.kinds import CLUSTER_ROLE
+from dpu_operator.model.leases import HostLeases
 from dpu_operator.observe import snapshot
 from dpu_operator.observe.scope import tenant_node
 from dpu_shared.errors import UserError
@@ -56,11 +58,13 @@ class Operator:
         server.now = lambda: self.now
         found = await snapshot.infra_cluster(server, config)
         config = found.config | {"metadata": config["metadata"], "status": {"hosts": self.status}}
-        return dataclasses.replace(found, config=config, pods=tuple(self.world.infra_api.list("v1/Pod")))
+        pods = tuple(self.world.infra_api.list("v1/Pod"))
+        return dataclasses.replace(found, config=config, pods=pods, pods_visibility=Visibility.PRESENT, siblings={})
 
     def tenant(self):
         """Return the tenant as the reconcile loop's watches have it."""
-        return dataclasses.replace(self._tenant, nodes=tuple(map(tenant_node, self.world.api.list("v1/Node"))))
+        nodes = tuple(map(tenant_node, self.world.api.list("v1/Node")))
+        return dataclasses.replace(self._tenant, nodes=nodes, leases=HostLeases({}, self.now))
 
     async def read_tenant(self):
         self._tenant = (await tenant_reader.read_tenant(self.world.tenant.clone(), namespace=TENANT_NAMESPACE)).tenant

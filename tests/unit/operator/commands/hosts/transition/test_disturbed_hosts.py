@@ -138,8 +138,8 @@ def watch_starts(operator, others):
         result = patch_now(ref, body, **options)
         busy = {host for host in notes if notes[host].get(PROGRESS) in (MOVING, RETURNING)}
         if wanted in (MOVING, RETURNING) and ref.name not in busy:
-            hosts, failed = operator.hosts, {host for host in busy if FAILURE in notes[host]}
-            assert len(busy if wanted == MOVING else busy - failed) < hosts.get("maxUnavailable", 1)
+            hosts = operator.hosts
+            assert wanted == RETURNING or len(busy) < hosts.get("maxUnavailable", 1)  # `protection` covers take-backs
             assert not hosts.get("paused")
             assert ref.name not in others.cordoned
             assert (ref.name in hosts.get("takeBack", ())) == (wanted == RETURNING)

@@ -17,6 +17,7 @@ from tests.unit.operator.commands.hosts.transition.operator_rig import BACK, MOV
 from tests.unit.operator.commands.hosts.transition.test_workloads import leave_pending
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, SHOP, mac_of, pod
 from tools.lab.cluster import mco, mco_rules
+from tools.lab.cluster.client import is_ready
 from tools.lab.hosts import workers
 
 FIRST, SECOND, THIRD = (f"dpu-host-{number}" for number in range(3))
@@ -34,7 +35,9 @@ def enable_firmware_plugin(world):
 
 def guard(world, host):
     """Give a host a pod whose disruption budget blocks its drain."""
-    world.tenant.put(pod("db", node=host))
+    replica = pod("db", node=host)
+    replica["metadata"]["name"] = f"db-{host}"
+    world.tenant.put(replica)
     world.tenant.put(obj(DISRUPTION_BUDGET, "db", SHOP, spec={"selector": {"matchLabels": {"app": "db"}}}))
 
 
@@ -127,7 +130,7 @@ async def test_waiting_for_a_slot_is_no_failure(world, operator):
     operator.hosts = {"names": [FIRST], "timeoutSeconds": 60}
     await operator.settles(seconds=100)
     assert (operator.reason, world.states()[0]) == ("HandingOver", None)
-    assert operator.pending()[FIRST].startswith(f"Waiting for {SECOND} to return")
+    assert operator.pending()[FIRST].startswith(f"Waiting for {SECOND} (it is drained for its DPU) to return")
     await operator.reaches("HostsMoved", maxUnavailable=2)
 
 
@@ -200,6 +203,27 @@ async def test_host_that_timed_out_is_finished_and_ends_the_stop(world, operator
     assert FAILURE not in world.annotations()
 
 
+@exhaustive
+async def test_host_stays_cordoned_if_its_dpu_fails_at_the_end(world, operator):
+    operator.hosts = {"names": [FIRST], "verification": "Disabled"}
+    await operator.until(lambda: workers.NETWORK_LABEL in world.labels())
+    world.report(DPU, tenant_api="It timed out.", time=operator.now, host_pf_macs=(mac_of(0),))
+    await operator.settles()
+    assert (world.cordoned(), "can't reach the API server" in operator.pending()[FIRST]) == (True, True)
+    world.report(DPU, host_pf_macs=(mac_of(0),))
+    await operator.reaches("HostsMoved")
+
+
+@exhaustive
+async def test_hand_over_waits_for_a_host_whose_dpu_has_failed(world, operator):
+    await operator.reaches("HostsMoved", names=[FIRST])
+    world.break_dpu_pod("no uplink")
+    operator.hosts["names"] = ALL[:2]
+    await operator.settles()
+    assert f"{FIRST} (its DPU {DPU} does not serve it" in operator.pending()[SECOND]
+    await operator.reaches("HostsMoved", maxUnavailable=2)
+
+
 async def test_failed_verification_stops_until_the_next_attempt(world, operator):
     operator.no_traffic = {FIRST}
     await operator.reaches("HostMoveFailed", names=ALL[:2])
@@ -237,6 +261,22 @@ async def test_take_back_that_is_stuck_in_its_drain_holds_back_no_other(world, o
     operator.hosts |= {"takeBack": ALL[:2], "timeoutSeconds": 60}
     await operator.until(lambda: world.states()[1] == BACK)
     assert operator.reason == "HostMoveFailed"
+
+
+@exhaustive
+async def test_failed_take_backs_reboot_one_at_a_time(world, operator):
+    await operator.reaches("HostsMoved", names=ALL[:2])
+    for host in ALL[:2]:
+        guard(world, host)
+    operator.hosts |= {"takeBack": ALL[:2], "timeoutSeconds": 60}
+    await operator.until(lambda: len(operator.status["failures"]) == 2, seconds=30)
+    world.api.delete("policy/v1/PodDisruptionBudget", "db", SHOP)
+
+    def is_done():
+        assert any(is_ready(world.node(host)) for host in ALL[:2])
+        return world.states()[:2] == [BACK, BACK]
+
+    await operator.until(is_done)
 
 
 @exhaustive
@@ -364,6 +404,15 @@ async def test_served_host_gets_back_what_it_has_lost(world, operator):
     await operator.settles()
     world.assert_served()
     assert (operator.admitted(), operator.verified, world.reboots) == ({FIRST}, [FIRST], ["dpu-host"])
+
+
+@exhaustive
+async def test_lost_pool_label_is_restored_during_a_pause(world, operator):
+    await operator.reaches("HostsMoved", names=[FIRST])
+    operator.hosts["paused"] = True
+    world.label(FIRST, **{workers.POOL_LABEL: None})
+    await operator.settles()
+    world.assert_served()
 
 
 @exhaustive

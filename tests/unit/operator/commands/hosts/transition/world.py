@@ -12,6 +12,7 @@ from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.kinds import DAEMON_SET, LEASE, NODE, POD, SECRET, VALIDATING_WEBHOOK
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.observe.scope import tenant_node
+from dpu_operator.plan.health import service
 from dpu_operator.plan.maintenance import cases
 from dpu_operator.plan.maintenance import steps as maintenance_steps
 from dpu_operator.plan.nodes.mapping import map_nodes
@@ -292,7 +293,7 @@ class World(Clusters):
         if cases.needs_cleanup(infra, tenant, infra.nodes):
             found = cases.evaluate(
                 infra, tenant, members=infra.nodes, mapped=mapping.tenant_nodes, current={}, config_hash=CONFIG_HASH,
-                most=1, wanted=False,
+                services=service.without_infra(tenant, infra.now), most=1, wanted=False,
             )  # fmt: skip
             for step in maintenance_steps.work(infra, tenant, found).steps:
                 self.infra.patch_now(step.ref, step.body)
