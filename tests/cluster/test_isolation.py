@@ -129,6 +129,19 @@ def test_token_runs_pods_only_on_dpus(stage, token):
         token.patch(CONFIG, "cluster", {"spec": {"ovnKubeImage": "registry.example.com/other:v1"}}, SPACE)
 
 
+def test_token_deletes_only_ovnkube_pods(stage, token):
+    admin = stage.lab.infra.admin
+    own = admin.list("v1/Pod", SPACE, labels="app=ovnkube-node")[0]
+    spec = {"containers": [{"name": "other", "image": "other"}], "serviceAccountName": "ovn-kubernetes-node"}
+    admin.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "other", "namespace": SPACE}, "spec": spec})
+    try:
+        with denied("only its ovnkube-node pods"):
+            token.delete("v1/Pod", "other", SPACE)
+    finally:
+        admin.delete("v1/Pod", "other", SPACE, grace=0)
+    assert token.delete("v1/Pod", own["metadata"]["name"], SPACE)
+
+
 def test_large_annotation_does_not_stop_the_copies(stage):
     admin = stage.lab.tenant.admin
     gateway = json.dumps({"default": {"ip-addresses": ["192.0.2.7"] * 9000, "next-hops": ["192.0.2.1"] * 9000}})

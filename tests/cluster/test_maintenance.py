@@ -584,3 +584,12 @@ def test_disconnected_pods_are_recreated_if_enabled(drains):
         lambda: [pods_on(drains, each) for each in HOSTS] == [["newer"], [], []], "the older pods to be deleted"
     )
     drains.wait_condition(CONNECTED, "True")
+
+
+def test_working_host_is_not_drained_while_another_is_cut_off(drains):
+    report(drains, DPUS[1], State.DEGRADED, "The uplink p0 has no link.", cuts_host_off=True)
+    with drain(drains, DPUS[0]) as draining:
+        drains.wait_condition(DRAINS, "False", reason="OtherHostsAway", contains=f"{HOSTS[1]} (its DPU {DPUS[1]}")
+        assert not cordoned(drains, HOSTS[0])
+        report(drains, DPUS[1])
+        assert draining.wait() == 0

@@ -351,3 +351,37 @@ def test_host_whose_label_is_removed_does_not_start(site):
     site.kubectl(site.lab.tenant, "label", "node", THIRD, "rack-")
     site.wait("NoHostSelected")
     assert site.states() == ["HandedOver", None, "HandedOver"]
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_stuck_take_backs_leave_the_other_hosts_in_service(site):
+    site.consent()
+    site.set_hosts(names=HOSTS)
+    site.stage.wait(lambda: site.states() == ["HandedOver"] * 3, "all hosts to be served", timeout=180)
+    site.tenant.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "stuck"}})
+    site.tenant.apply(
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": "stuck"}}
+    )
+    owner = {"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "1", "controller": True}
+    for host in HOSTS:
+        metadata = {"name": host, "namespace": "stuck", "ownerReferences": [owner], "finalizers": ["example.com/keep"]}
+        spec = {"nodeName": host, "hostNetwork": True, "containers": [{"name": "db", "image": "db"}]}
+        site.tenant.create({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+
+    def third_host_waits():
+        pending = {each["name"]: each["message"] for each in site.status()["hosts"]["pending"]}
+        return pending.get(THIRD, "").count("which has failed") == 2
+
+    def all_are_back():
+        assert sum(not is_ready(node) for node in site.tenant.list("v1/Node")) <= 1
+        return site.states() == ["TakenBack"] * 3
+
+    try:
+        site.set_hosts(names=HOSTS, takeBack=HOSTS, timeoutSeconds=60)
+        site.stage.wait(third_host_waits, "two take-backs to time out", timeout=200)
+        assert site.states() == ["TakingBack", "TakingBack", "HandedOver"]
+    finally:
+        for host in HOSTS:
+            site.tenant.patch("v1/Pod", host, {"metadata": {"finalizers": None}}, "stuck")
+    site.stage.wait(all_are_back, "all hosts to be taken back", timeout=240)

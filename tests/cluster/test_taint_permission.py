@@ -13,7 +13,7 @@ from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs.waiting import eventually
 
-OURS = [{"key": UNSERVED_TAINT, "effect": effect} for effect in ("NoSchedule", "NoExecute")]
+OURS = [{"key": UNSERVED_TAINT, "value": taints.RECOVERING, "effect": effect} for effect in ("NoSchedule", "NoExecute")]
 DENIED = {
     "another taint": node(spec={"taints": [{"key": "other", "effect": "NoExecute"}]}),
     "a cordon": node(spec={"unschedulable": True}),
@@ -30,7 +30,9 @@ def enable(stage):
 
 def taint_of_an_earlier_run(stage):
     admin, earlier = stage.lab.tenant.admin, dt.datetime.now(dt.UTC) - dt.timedelta(hours=1)
-    patch = taints.patch_body(admin.get("v1/Node", HOSTS[0]), {"NoSchedule": earlier}, "tenant-1/cluster")
+    patch = taints.patch_body(
+        admin.get("v1/Node", HOSTS[0]), {"NoSchedule": earlier}, "tenant-1/cluster", is_recovering=True
+    )
     admin.patch("v1/Node", HOSTS[0], patch)
 
 
