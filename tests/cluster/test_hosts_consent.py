@@ -195,6 +195,14 @@ def test_consent_can_be_limited_to_named_hosts(account, running_lab, tmp_path, c
         eventually(lambda: all("the consent names" in denial(account, each) for each in others), "the limit")
         assert denial(account, node(spec=cordon)) == ""
         assert denial(account, role(impersonation_rules([*HOSTS, "new-host"]))) == ""
+
+        sibling = tmp_path / "sibling.yaml"
+        sibling.write_text(yaml.safe_dump(config("tenant-2", poolName="dpu-b", hosts={"names": [HOSTS[1]]})))
+        assert "the consent names" in denial(account, node(HOSTS[1]))
+        consent("--named-hosts", "-f", str(sibling))
+        eventually(lambda: not denial(account, node(HOSTS[1], spec=cordon)), "the shared consent")
+        assert denial(account, node(spec=cordon)) == ""
+        assert all("the consent names" in denial(account, each) for each in others)
     finally:
         consent()
         eventually(lambda: not any(denial(account, each) for each in others), "the end of the limit")

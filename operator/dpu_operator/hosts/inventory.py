@@ -10,6 +10,7 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import Visibility
+from dpu_operator.model.consent import FOR_ALL
 from dpu_operator.model.fields import full_name, list_at, map_at
 from dpu_operator.model.kinds import (
     DISRUPTION_BUDGET,
@@ -29,7 +30,10 @@ from dpu_operator.observe import networks
 from dpu_operator.plan.maintenance.pods import MIRROR_ANNOTATION
 from dpu_shared.errors import UserError
 
-_REMEDY = "Use that of the tenant's administrator, or for spec.hosts, apply the output of `hosts manifests` again."
+_REMEDY = (
+    f"Use that of the tenant's administrator, or for spec.hosts, apply the output of `hosts manifests` again, "
+    f"{FOR_ALL}."
+)
 
 
 class InventoryReader:

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from dpu_operator.commands.files import crd_schema, yaml_files
+from dpu_operator.model.fields import map_at
 from dpu_operator.model.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_shared.errors import UserError
 
@@ -36,8 +37,34 @@ def load_config(path: Path) -> Obj:
 
 def read_config(path: Path) -> tuple[Obj, Obj]:
     """Read and validate the OVNKubeConfig in a file. Return it as written, and with the API server's defaults."""
-    path = Path("/dev/stdin") if str(path) == "-" else path
-    config = _read_single(path)
+    path = _resolve_stdin(path)
+    found = _read_all(path, _is_config)
+    if len(found) > 1:
+        raise UserError(f"{path} has {len(found)} {OVN_KUBE_CONFIG.kind} resources.", "Give a file with exactly one.")
+    return _validate(path, found[0])
+
+
+def load_configs(path: Path) -> list[Obj]:
+    """Like `load_config`, for a file with one or more OVNKubeConfigs."""
+    path = _resolve_stdin(path)
+    found = _read_all(path, _resembles_config)
+    configs = []
+    for number, config in enumerate(found, 1):
+        try:
+            configs.append(_validate(path, config)[1])
+        except UserError as error:
+            if len(found) == 1:
+                raise
+            raise UserError(f"OVNKubeConfig {number} of {len(found)}: {error.message}", error.hint) from None
+    return configs
+
+
+def _resolve_stdin(path: Path) -> Path:
+    return Path("/dev/stdin") if str(path) == "-" else path
+
+
+def _validate(path: Path, config: Obj) -> tuple[Obj, Obj]:
+    _check_type(path, config)
     _check_top_level(path, config)
     metadata = _validate_metadata(path, config.get("metadata"))
     spec = config.get("spec")
@@ -51,27 +78,38 @@ def read_config(path: Path) -> tuple[Obj, Obj]:
     return written, {**config, "metadata": meta | metadata, "spec": crd_schema.with_defaults(spec, schema)}
 
 
-def _read_single(path: Path) -> Obj:
-    """Return the file's only OVNKubeConfig, after checking its kind and apiVersion."""
+def _read_all(path: Path, is_wanted: Callable[[Obj], bool]) -> list[Obj]:
+    """Return the file's OVNKubeConfigs, of which there must be at least one."""
     documents = [each for each in yaml_files.documents(path, limit=LIMIT) if each is not None]
     if not documents:
         raise UserError(f"{path} is empty.", "Give a file with one OVNKubeConfig.")
     kind = OVN_KUBE_CONFIG.kind
     items = [item for each in documents for item in yaml_files.parts(each)]
-    found = [item for item in items if str(item.get("kind", "")).lower() == kind.lower()]
+    found = [item for item in items if is_wanted(item)]
     if len(items) == 1 and "kind" not in items[0]:
         _check_top_level(path, items[0])
         raise UserError(f"The kind in {path} is missing.", f"Write kind: {kind}.")
-    if len(found) != 1:
-        has = f"{len(found)} {kind} resources" if found else f"no {kind}"
-        raise UserError(f"{path} has {has}.", "Give a file with exactly one.")
-    config: Obj = found[0]
-    if config["kind"] != kind:
-        raise UserError(f"The kind in {path} is {config['kind']}.", f"Write {kind}.")
+    if not found:
+        raise UserError(f"{path} has no {kind}.", "Give a file with exactly one.")
+    return found
+
+
+def _is_config(item: Obj) -> bool:
+    return str(item.get("kind", "")).lower() == OVN_KUBE_CONFIG.kind.lower()
+
+
+def _resembles_config(item: Obj) -> bool:
+    """Also match one with a misspelled kind, which would otherwise be skipped silently beside a valid one."""
+    return _is_config(item) or "kubeConfigFile" in map_at(item, "spec")
+
+
+def _check_type(path: Path, config: Obj) -> None:
+    kind = OVN_KUBE_CONFIG.kind
+    if config.get("kind") != kind:
+        raise UserError(f"The kind in {path} is {config.get('kind') or 'missing'}.", f"Write {kind}.")
     if config.get("apiVersion") != OVN_KUBE_CONFIG.api_version:
         now = f"is {config['apiVersion']}" if config.get("apiVersion") else "is missing"
         raise UserError(f"The apiVersion in {path} {now}.", f"Write apiVersion: {OVN_KUBE_CONFIG.api_version}.")
-    return config
 
 
 def _validate_metadata(path: Path, metadata: Any) -> Obj:

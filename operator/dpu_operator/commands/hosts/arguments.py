@@ -6,7 +6,6 @@ from argparse import ArgumentParser
 from dpu_operator.commands.common.arguments import (
     Commands,
     add_command,
-    add_filename,
     add_output,
     add_resource,
     add_tenant_cluster,
@@ -96,7 +95,8 @@ examples:
 """
 _WITHOUT_INFRA = " With -f, it does not need the infra cluster."
 _REMOVE_EPILOG = f"""\
-The exit code is 3 while a host is handed over, even partly.{_WITHOUT_INFRA}
+The exit code is 3 while a host is handed over, even partly, or while spec.hosts of any OVNKubeConfig of the tenant
+would hand one over.{_WITHOUT_INFRA}
 
 examples:
   dpu-operator hosts remove --tenant-context tenant-1 --dry-run
@@ -118,9 +118,12 @@ The command reads no cluster, so the output can be kept in Git. It has two parts
   permissions  roles that let the operator's account prepare, admit, drain, reboot and verify hosts, and admission
                policies that keep it from doing more. Applying them is the consent of the tenant's administrator
 
+A tenant has one consent, and applying another replaces it. If several OVNKubeConfigs share the tenant, give them all.
+
 examples:
   dpu-operator hosts manifests -f config.yaml --release 4.23
   dpu-operator hosts manifests -f config.yaml --only permissions      if `hosts prepare` maintains the settings
+  dpu-operator hosts manifests -f a.yaml -f b.yaml --named-hosts      two OVNKubeConfigs of one tenant
 """
 _PREVIEW_EPILOG = """\
 The command changes nothing, and ignores spec.hosts.paused. It checks all hosts, and prints each failure and warning
@@ -204,7 +207,10 @@ def _add_workload(command: ArgumentParser) -> None:
 
 
 def _add_manifests(command: ArgumentParser) -> None:
-    add_filename(command)
+    command.add_argument(
+        "-f", "--filename", metavar="FILE", required=True, type=non_empty, action="append",
+        help="a file with one or more OVNKubeConfigs of the tenant, or - for standard input; can be repeated",
+    )  # fmt: skip
     command.add_argument(
         "--release", metavar="VERSION", type=non_empty,
         help="the tenant's OpenShift version, such as 4.23; required for 4.23 and later, which need two more policies",

@@ -3,17 +3,17 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from dpu_operator.commands.files.resource_file import load_config
+from dpu_operator.commands.files.resource_file import load_configs
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts import operator_rbac
 from dpu_operator.commands.hosts.options import ManifestsOptions
 from dpu_operator.commands.hosts.prepare_hosts import protected
+from dpu_operator.commands.hosts.shared_consent import SharedConsent
 from dpu_operator.hosts.plan import tenant_objects, virtual_functions
 from dpu_operator.hosts.plan.account_policies import MATCH_DEFAULTS
 from dpu_operator.hosts.plan.changes import NeededChange
 from dpu_operator.hosts.plan.names import OFFLOAD_REF, SRIOV_CONFIG_REF
-from dpu_operator.hosts.plan.settings import HostsSettings
-from dpu_operator.model.fields import full_name, labels_of
+from dpu_operator.model.fields import labels_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.tenant.topology import minor_of
 from dpu_shared import console
@@ -23,19 +23,15 @@ _APPLY = "kubectl apply --server-side -f FILE"
 
 
 def main(options: ManifestsOptions) -> int:
-    config = load_config(Path(options.filename))
-    settings = HostsSettings.from_spec({"hosts": {}} | config["spec"])
-    if settings.problem:
-        raise UserError(settings.problem, "")
+    consent = SharedConsent(config for name in options.filename for config in load_configs(Path(name)))
     objects: list[Obj] = []
-    comments = [f"What spec.hosts of {full_name(config)} needs in the tenant."]
+    comments = [f"What spec.hosts of {' and '.join(consent.resources)} needs in the tenant."]
     if options.only != "permissions":
-        objects += _settings(options, settings)
+        objects += _settings(options, consent.max_unavailable())
         comments += _fields_to_add(options)
     if options.only != "settings":
-        objects += operator_rbac.objects(
-            settings, options.host_label[0], _named(settings) if options.named_hosts else ()
-        )
+        hosts = consent.named_hosts() if options.named_hosts else ()
+        objects += operator_rbac.objects(consent.verification(), options.host_label[0], hosts)
         comments += [
             "Apply the bindings last, so that the account never has its permissions without their limits:",
             f"  {_APPLY} -l '!{operator_rbac.BINDING_LABEL}' && {_APPLY}",
@@ -45,14 +41,6 @@ def main(options: ManifestsOptions) -> int:
     kept = (each if operator_rbac.BINDING_LABEL in labels_of(each) else protected(each) for each in objects)
     console.show_document("".join(map(as_yaml, kept)))
     return 0
-
-
-def _named(settings: HostsSettings) -> frozenset[str]:
-    if settings.selector or not (names := settings.names | settings.take_back):
-        raise UserError(
-            "--named-hosts needs the name of every host.", "List them in spec.hosts.names, and use no selector."
-        )
-    return names
 
 
 def _fields_to_add(options: ManifestsOptions) -> Iterator[str]:
@@ -65,13 +53,13 @@ def _fields_to_add(options: ManifestsOptions) -> Iterator[str]:
     yield f"If that ConfigMap exists, add the key {tenant_objects.RESOURCE_KEY} only if it is missing."
 
 
-def _settings(options: ManifestsOptions, settings: HostsSettings) -> Iterator[Obj]:
+def _settings(options: ManifestsOptions, max_unavailable: int) -> Iterator[Obj]:
     """Yield the objects of `hosts prepare` that all hosts share, and that are ours. They are root on the hosts."""
     minor = minor_of(options.release) if options.release else None
     if options.release and minor is None:
         raise UserError(f"{options.release[:60]!r} is not a release.", "Write it as 4.21 or 4.21.3.")
     pool = tenant_objects.pool()
-    yield pool | {"spec": pool["spec"] | {"maxUnavailable": settings.max_unavailable}}
+    yield pool | {"spec": pool["spec"] | {"maxUnavailable": max_unavailable}}
     yield tenant_objects.no_open_vswitch()
     yield tenant_objects.attachment()
     if minor and virtual_functions.has_policies(minor):

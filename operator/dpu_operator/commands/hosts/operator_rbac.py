@@ -16,6 +16,7 @@ from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
 from dpu_operator.hosts.verify import probe_objects
 from dpu_operator.model import kinds
+from dpu_operator.model.consent import POLICY_REMEDY
 from dpu_operator.model.kinds import Kind, Obj
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, HOST_LABEL, OPERATOR_ACCOUNT
 from dpu_operator.plan.delivery.pool_state import DESIRED_CONFIG, DESIRED_IMAGE
@@ -28,7 +29,7 @@ from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 _RBAC = "rbac.authorization.k8s.io"
 BINDING_LABEL = "dpu.openshift.io/consent"
 _SYNC_WAVE = "argocd.argoproj.io/sync-wave"
-_ONLY_NAMED = "only the hosts that the consent names. Print and apply `hosts manifests --named-hosts` again"
+_ONLY_NAMED = f"only the hosts that the consent names. {POLICY_REMEDY}"
 _NON_ROOT = {
     "apiGroups": ["security.openshift.io"],
     "resources": ["securitycontextconstraints"],

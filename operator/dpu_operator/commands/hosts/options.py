@@ -84,12 +84,16 @@ class WorkloadOptions(TenantOptions):
 class ManifestsOptions(Options):
     """The options of `hosts manifests`."""
 
-    filename: str
+    filename: Sequence[str]
     release: str | None
     only: str | None
     host_label: tuple[str, str]
     keep_firmware_plugin: bool
     named_hosts: bool
+
+    def conflicts(self) -> Iterator[str]:
+        if self.filename.count("-") > 1:
+            yield "standard input can be read only once: give -f - once, and separate the resources with ---"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -8,6 +8,7 @@ from dpu_operator.hosts.plan.changes import NeededChange, changes
 from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.host_state import network_label
 from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL, SHARED
+from dpu_operator.model.consent import FOR_ALL
 from dpu_operator.model.kinds import NODE, SRIOV_POLICY
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import listed
@@ -57,4 +58,4 @@ def apply_manifests(side: HostSide | None = None) -> str:
     if side and (label := network_label(side.tenant)) != (DPU_HOST_LABEL, ""):
         words += ["--host-label", quoted("=".join(label))]
     command = " ".join(["dpu-operator hosts manifests -f FILE", *words])
-    return f"The tenant's administrator must apply the output of `{command}`."
+    return f"The tenant's administrator must apply the output of `{command}`, {FOR_ALL}."

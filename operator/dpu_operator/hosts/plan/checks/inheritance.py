@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.checks.result import Finding, failed, warning
 from dpu_operator.hosts.plan.names import POOL, POOL_LABELS, POOL_REF
+from dpu_operator.model.consent import FOR_ALL
 from dpu_operator.model.fields import labels_of, map_at, name_of
 from dpu_operator.model.kinds import MACHINE_CONFIG_POOL
 from dpu_operator.model.objects import Ref
@@ -22,7 +23,7 @@ def kubelet_configs(side: HostSide, present: str) -> Iterator[Finding]:
     if side.kubelet_configs is None:
         yield warning(
             "This account may not list kubeletconfigs, so hosts may lose those of the workers unnoticed. "
-            "The output of `dpu-operator hosts manifests` has that permission."
+            f"To grant it, apply the output of `dpu-operator hosts manifests`, {FOR_ALL}."
         )
         return
     if present == POOL or POOL_REF not in side.live:
