@@ -45,6 +45,18 @@ def find(options: ResourceOptions, tenant: Access) -> Obj:
     return {"apiVersion": config["apiVersion"], "kind": config["kind"], "metadata": metadata, "spec": config["spec"]}
 
 
+def find_all(options: ResourceOptions, config: Obj, cluster_id: str) -> list[Obj]:
+    """Return the live version of `config`, and every other resource in infra that has recorded this tenant.
+
+    Raises:
+        UserError: the infra cluster can't be read.
+
+    """
+    configs = asyncio.run(_configs(infra_access(options)))
+    possible = (each for each in configs if cluster_identity.is_expected(each, cluster_id))
+    return [each for each in possible if cluster_identity.recorded_id(each) or full_name(each) == full_name(config)]
+
+
 async def _configs(infra: Access) -> list[Obj]:
     with user_errors(infra, "list ovnkubeconfigs"):
         async with Cluster(infra) as cluster:

@@ -1,7 +1,9 @@
 """`dpu-operator hosts prepare`: applies or prints the objects that a tenant needs for the hosts of its DPUs."""
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from functools import partial
 
 from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
@@ -12,7 +14,7 @@ from dpu_operator.hosts import preparation, tenant_reader
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.changes import NeededChange, changes, rebooting, unserved
 from dpu_operator.hosts.plan.compose import HostsPlan, plan
-from dpu_operator.hosts.plan.names import MANAGER
+from dpu_operator.hosts.plan.names import HOSTS_REF, MANAGER
 from dpu_operator.hosts.plan.ownership import is_ours
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
@@ -33,37 +35,90 @@ _NEVER_PRUNE = {
 """Keeps Argo CD (its docs/user-guide/sync-options.md) and Flux from deleting an object that has left the output."""
 _KEEP_OTHER_FIELDS = {"kustomize.toolkit.fluxcd.io/ssa": "Merge"}
 """Otherwise Flux takes over what kubectl has set, such as a Node's labels, and removes it."""
+_ATTEMPTS = 3
+"""How often an object is written before the command gives up."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Snapshot:
+    """Both clusters at one time, and what preparing the hosts takes then."""
+
+    infra: InfraCluster
+    side: HostSide
+    found: HostsPlan
+    obstacles: tuple[Problem, ...]
+    served: Sequence[Obj]
+    """The objects whose kinds the tenant knows."""
+    changed: tuple[NeededChange, ...]
+    reboots: str
 
 
 def main(options: PrepareOptions) -> int:
     """Print or apply the objects. Return 3 if a host cannot be prepared."""
     tenant = tenant_access(options)
     config = resource.find(options, tenant)
-    infra, side = asyncio.run(read_clusters(infra_access(options), tenant, config))
-    found = plan(infra, side, ip_forwarding=options.ip_forwarding, networks=options.primary_networks)
+    observe = partial(_observe, options, infra_access(options), tenant, config)
+    seen = observe()
+    if options.print_as == "json":
+        console.show_json(_as_json(seen.found, seen.obstacles))
+    else:
+        console.warn(*(obstacle.message for obstacle in seen.obstacles), *seen.found.notes)
+        if not seen.served:
+            return 3
+        if options.print_as:
+            console.show(*_comments(seen.infra, tenant, seen.found, seen.reboots))
+            _print_objects(seen.found, seen.side, seen.changed)
+        elif seen.changed and options.dry_run:
+            _show(tenant, seen.changed, seen.reboots)
+        elif seen.changed:
+            _show(tenant, seen.changed, seen.reboots)
+            require_confirmation("Apply?", yes=options.yes)
+            if options.prompts:
+                seen = _require_confirmed(observe(), confirmed=seen)
+            _write_and_verify(tenant, seen.changed, observe)
+            console.show(f"Applied {len(seen.changed)} of {len(seen.served)} objects. The others were up to date.")
+        else:
+            console.show(f"The tenant {tenant.host} has all {len(seen.served)} objects up to date.")
+    return 3 if seen.obstacles else 0
+
+
+def _observe(options: PrepareOptions, infra: Access, tenant: Access, config: Obj) -> _Snapshot:
+    cluster, side = asyncio.run(read_clusters(infra, tenant, config))
+    found = plan(cluster, side, ip_forwarding=options.ip_forwarding, networks=options.primary_networks)
     obstacles = (*found.obstacles, *unserved(found.objects, side))
     served = [obj for obj in found.objects if kind_of(obj) not in side.unserved]
     changed = changes(served, side.live)
     reboots = ", ".join(rebooting(changed, side.tenant.nodes))
-    if options.print_as == "json":
-        console.show_json(_as_json(found, obstacles))
-    else:
-        console.warn(*(obstacle.message for obstacle in obstacles), *found.notes)
-        if not served:
-            return 3
-        if options.print_as:
-            console.show(*_comments(infra, tenant, found, reboots))
-            _print_objects(found, side, changed)
-        elif changed and options.dry_run:
-            _show(tenant, changed, reboots)
-        elif changed:
-            _show(tenant, changed, reboots)
-            require_confirmation("Apply?", yes=options.yes)
-            asyncio.run(_write(tenant, changed))
-            console.show(f"Applied {len(changed)} of {len(served)} objects. The others were up to date.")
-        else:
-            console.show(f"The tenant {tenant.host} has all {len(served)} objects up to date.")
-    return 3 if obstacles else 0
+    return _Snapshot(cluster, side, found, obstacles, served, changed, reboots)
+
+
+def _require_confirmed(current: _Snapshot, *, confirmed: _Snapshot) -> _Snapshot:
+    """Return `current`, unless it goes beyond what was confirmed. The operator may move hosts during the prompt."""
+    shown = set(map(str, confirmed.changed))
+    news = [each.what for each in current.obstacles if each not in confirmed.obstacles]
+    # The list of hosts only follows the Nodes, so it needs no confirmation.
+    news += [f"This now {each}." for each in current.changed if each.ref != HOSTS_REF and str(each) not in shown]
+    if current.reboots not in ("", confirmed.reboots):
+        news.append(f"This now reboots {current.reboots}.")
+    if news:
+        raise UserError(
+            f"Nothing was applied, because the clusters changed during the prompt. {news[0]}", "Run this again."
+        )
+    return current
+
+
+def _write_and_verify(tenant: Access, changed: Sequence[NeededChange], observe: Callable[[], _Snapshot]) -> None:
+    """Write until these objects are up to date. The operator writes some of them too, from its own observation."""
+    refs = {change.ref for change in changed}
+    for _ in range(_ATTEMPTS):
+        asyncio.run(_write(tenant, changed))
+        changed = [change for change in observe().changed if change.ref in refs]
+        if not changed:
+            return
+    raise UserError(
+        f"{changed[0].ref} was applied, but another controller keeps changing it back.",
+        "If Argo CD or Flux syncs it, change it in Git. `dpu-operator hosts prepare --dry-run` shows the difference.",
+    )
 
 
 async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[InfraCluster, HostSide]:

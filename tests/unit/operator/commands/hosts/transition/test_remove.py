@@ -5,10 +5,13 @@ import io
 import pytest
 
 from dpu_operator.hosts.plan import tenant_objects
-from dpu_operator.hosts.plan.names import ATTACHMENT_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
+from dpu_operator.hosts.plan.names import ATTACHMENT_REF, OFFLOAD_REF, POOL_REF, SRIOV_CONFIG_REF
 from dpu_operator.kube.errors import ApiError, Unreachable
-from dpu_operator.model.kinds import MACHINE_CONFIG, POD, SERVICE_ACCOUNT
+from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.kinds import MACHINE_CONFIG, OVN_KUBE_CONFIG, POD, SERVICE_ACCOUNT
 from dpu_operator.model.objects import ref_of
+from dpu_operator.plan.cluster_identity import cluster_id
+from dpu_operator.plan.nodes.host_label import PROGRESS
 from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.clusters import obj, policy
 from tests.unit.operator.commands.hosts.transition.world import HOST
@@ -52,10 +55,11 @@ def test_administrators_objects_stay(world, command):
     assert all(each in world.tenant.objects.values() for each in stored)
 
 
-@pytest.mark.parametrize("deletions", exhaustive_except(range(5), 3))
-def test_interrupted_removal_resumes(world, command, deletions):
+@pytest.mark.parametrize("writes", exhaustive_except(range(8), 5))
+def test_interrupted_removal_resumes(world, command, writes):
     error = ApiError(403, "Forbidden", "no")
-    world.tenant.refuse = lambda verb, _: error if verb == "delete" and len(world.tenant.writes) == deletions else None
+    verbs = ("delete", "patch")
+    world.tenant.refuse = lambda verb, _: error if verb in verbs and len(world.tenant.writes) == writes else None
     command.confirmed("remove", code=1)
     world.tenant.refuse = lambda _verb, _ref: None
     command.confirmed("remove", code=0)
@@ -86,3 +90,39 @@ def test_attachment_of_another_network_is_not_overwritten(bare, command):
     bare.tenant.put(obj(ATTACHMENT_REF.kind, "dpu", "default", spec={"config": '{"type": "macvlan"}'}))
     assert "defines another network" in command.confirmed("prepare", code=3).err
     assert bare.tenant.writes == []
+
+
+@pytest.mark.parametrize(
+    ("hosts", "tenant_id", "code"),
+    [({}, "", 3), ({"takeBack": [HOST]}, "", 0), ({"paused": True}, "", 0), ({}, "another-tenant", 0)],
+)
+def test_sibling_that_selects_a_host_blocks_the_removal(world, command, hosts, tenant_id, code):
+    status = {"tenantID": tenant_id or cluster_id(world.tenant.objects[TenantKey.CLUSTER_VERSION.ref("")])}
+    spec = {"hosts": {"names": [HOST]} | hosts}
+    world.infra.put(obj(OVN_KUBE_CONFIG, "cluster", "tenant-2", spec=spec, status=status))
+    outcome = command.confirmed("remove", "-f", CONFIG, code=code)
+    assert (f"tenant-2/cluster selects {HOST}" in outcome.err, not world.tenant.writes) == (bool(code),) * 2
+
+
+def test_hand_over_that_begins_meanwhile_keeps_its_pool(world, command):
+    def begin(verb, _ref):
+        if verb == "delete":
+            world.annotate(HOST, {PROGRESS: "HandingOver"})
+
+    world.tenant.refuse = begin
+    assert "The removal had begun" in command.confirmed("remove", code=3).err
+    assert (world.states()[0], POOL_REF in world.tenant.objects) == ("HandingOver", True)
+
+
+@pytest.mark.parametrize(("times", "code"), [(1, 0), (99, 1)])
+def test_restored_object_is_removed_again_or_reported(world, command, times, code):
+    restored = []
+
+    def restore():
+        if ATTACHMENT_REF not in world.tenant.objects and len(restored) < times:
+            restored.append(world.tenant.put(tenant_objects.attachment()))
+
+    command.meanwhile = restore
+    outcome = command.confirmed("remove", code=code)
+    assert restored
+    assert ("keeps restoring" in outcome.err, ATTACHMENT_REF in world.tenant.objects) == (bool(code),) * 2
