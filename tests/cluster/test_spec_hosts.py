@@ -14,13 +14,14 @@ import pytest
 from dpu_operator import cli
 from dpu_operator.hosts.plan.impersonation import admitted_hosts
 from dpu_operator.hosts.verify.probe_objects import LABEL
+from dpu_operator.model.consent import FOR_ALL
 from dpu_operator.plan.nodes.host_label import FAILURE
 from tests.cluster import health
 from tests.cluster.test_conditions import report
 from tests.install.releases import Release
 from tools import yamlfiles
 from tools.lab.cluster import mco, mco_rules
-from tools.lab.cluster.client import is_ready, kind_of, name_of, namespace_of
+from tools.lab.cluster.client import ApiError, Client, is_ready, kind_of, name_of, namespace_of
 from tools.lab.cluster.writegate import WriteGate
 from tools.lab.hosts import sriov_operator, workers
 from tools.lab.hosts.workers import NETWORK_LABEL
@@ -385,3 +386,57 @@ def test_stuck_take_backs_leave_the_other_hosts_in_service(site):
         for host in HOSTS:
             site.tenant.patch("v1/Pod", host, {"metadata": {"finalizers": None}}, "stuck")
     site.stage.wait(all_are_back, "all hosts to be taken back", timeout=240)
+
+
+def may_patch(site, host):
+    account = Client(site.lab.credentials.access())
+    try:
+        account.request("PATCH", f"/api/v1/nodes/{host}?dryRun=All", {}, content_type="application/merge-patch+json")
+    except ApiError:
+        return False
+    finally:
+        account.close()
+    return True
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_consent_of_a_sibling_is_reported_until_it_is_shared(site, tmp_path, capsys):
+    stage, infra = site.stage, site.lab.infra
+    maintenance = {"drainHosts": "Enabled", "taintHosts": "Enabled"}
+    own = config(hosts={"names": [SECOND], "verification": "Disabled"}, maintenance=maintenance)
+    sibling = config("tenant-2", poolName="dpu-b", hosts={"names": [FIRST]})
+    types = ("HostTaintsApplied", "HostDrainProceeds", ROLLED_OUT)
+
+    def run(words, *configs):
+        file = tmp_path / "configs.json"
+        file.write_text(json.dumps(configs))
+        cli.main([*words, "-f", str(file)])
+        return capsys.readouterr().out
+
+    def consent(*configs):
+        printed = tmp_path / "consent.yaml"
+        printed.write_text(run(["hosts", "manifests", "--named-hosts", "--only=permissions"], *configs))
+        follow_comments(site.lab.tenant, printed)
+
+    def rejected_checks():
+        lines = run(["check", f"--infra-kubeconfig={infra.admin_kubeconfig}"], own).splitlines()
+        return {line.split()[2] for line in lines if FOR_ALL in line} - {"status"}
+
+    site.consent()
+    infra.admin.apply(own)
+    site.wait("HostsMoved")
+    consent(sibling)
+    stage.wait(lambda: not may_patch(site, SECOND), "the policy to apply")
+    assert rejected_checks() == {"drains", "taints", "consent"}
+    stage.process.restart()  # instead of waiting for the next dry run
+    for kind in types:
+        stage.wait_condition(kind, "False", contains=FOR_ALL)
+
+    consent(own, sibling)
+    for kind in types:
+        stage.wait_condition(kind, "True", timeout=90)
+    assert rejected_checks() == set()
+    assert [may_patch(site, host) for host in HOSTS] == [True, True, False]
+    site.set_hosts(names=[SECOND])
+    stage.wait(lambda: "HostDrainProceeds" not in stage.conditions(), "the drain gates to be removed")

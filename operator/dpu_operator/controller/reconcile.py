@@ -24,9 +24,11 @@ from dpu_operator.controller.planner import Planner
 from dpu_operator.controller.wakeups import Gaps, Wakeups
 from dpu_operator.hosts.observer import OperatorsView
 from dpu_operator.hosts.operator_loop import HostsWorker
+from dpu_operator.hosts.plan.status_report import with_lockout
 from dpu_operator.kube.client import ApiError, ClusterError
 from dpu_operator.kube.throttle import Throttle
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
+from dpu_operator.model.dry_runs import HostWrite
 from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, POD, Kind, Obj
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, HostsReport, TenantPlan
@@ -206,7 +208,8 @@ class Reconciler:
             return None
         client = self.watches.verified_client
         mapped = plan.claim.hosts if plan.claim else frozenset()
-        return self._hosts.offer(infra, self.watches.tenant_cluster(), client.access if client else None, mapped)
+        report = self._hosts.offer(infra, self.watches.tenant_cluster(), client.access if client else None, mapped)
+        return with_lockout(report, self.watches.rejections.of(HostWrite.EMPTY)) if report else None
 
     async def _plan(self) -> tuple[InfraCluster, TenantPlan]:
         """Make a plan, and start to observe what it needs. Plan again if some of that could be read at once."""

@@ -147,6 +147,8 @@ class DrainPermissions:
     """The permissions for a drain that the operator lacks in the tenant. `missing` is None until they are checked."""
 
     missing: tuple[str, ...] | None = None
+    refusal: str = ""
+    """The response to a cordon's dry run, if the tenant rejected it. It may concern one host, so it stops no drain."""
 
     @property
     def complete(self) -> bool:
@@ -159,10 +161,6 @@ class TaintPermission:
     """Whether the operator may taint a host. `refusal` is the tenant's response to a dry run if it may not."""
 
     refusal: str = ""
-
-    @property
-    def complete(self) -> bool:
-        return not self.refusal
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from typing import NamedTuple, Self
 
 from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import RequiredPermissions, TenantKey
+from dpu_operator.model.dry_runs import DryRuns
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.image_references import LookupNeeded
 from dpu_operator.model.kinds import Obj
@@ -252,8 +253,8 @@ class TenantPlan:
     """Whether any tenant node already depends on a DPU, so that its pods may be waiting for a network."""
     required_permissions: RequiredPermissions | None = None
     """The permissions that the DPUs' kubeconfig needs in the tenant, or None if they are not known yet."""
-    taints_nodes_with: str | None = None
-    """The label of the hosts, if the permission to taint them must be checked."""
+    dry_runs: DryRuns | None = field(default_factory=DryRuns)
+    """The writes to hosts that must be tested, or None if the hosts are not known."""
     lookups_needed: tuple[LookupNeeded, ...] = ()
     """The registry lookups that image selection needs, given the results so far."""
     copies: Mapping[TenantKey, Ref] = field(default_factory=dict)

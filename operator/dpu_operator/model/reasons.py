@@ -453,7 +453,8 @@ class Reason(enum.StrEnum):
         "see [TenantClusterApiServerUnreachable](#tenantclusterapiserverunreachable)")
     DRAIN_NOT_PERMITTED = ("DrainNotPermitted", Course.PERSISTENT,
         "the tenant's kubeconfig may not drain nodes, or evict pods",
-        "apply the output of `dpu-operator tenant-rbac --maintenance`; this is noticed within a minute")
+        "apply the output of `dpu-operator tenant-rbac --maintenance`, or "
+        "[renew the consent](serve-hosts.md#several-resources-in-one-tenant); this is noticed within a minute")
 
     # HostTaintsApplied
     NO_TAINT = ("NoTaint", Course.HEALTHY, "no host is tainted, and the operator may taint one")
@@ -464,7 +465,8 @@ class Reason(enum.StrEnum):
     HOST_UNTAINTED = ("HostUntainted", Course.HEALTHY, "a host's taint has been removed")
     TAINT_NOT_PERMITTED = ("TaintNotPermitted", Course.PERSISTENT,
         "the tenant would reject the taint, so a host whose DPU fails would still get pods",
-        "[grant the permission](failed-dpus.md#turn-it-on); this is noticed within a minute")
+        "[grant the permission](failed-dpus.md#turn-it-on), or "
+        "[renew the consent](serve-hosts.md#several-resources-in-one-tenant); this is noticed within a minute")
     TAINT_REFUSED = ("TaintRefused", Course.PERSISTENT,
         "a host's taint has to be added or removed now, but the tenant rejects that", "as for `TaintNotPermitted`")
 

@@ -28,6 +28,7 @@ from dpu_operator.plan.counts import count, warnings
 from dpu_operator.plan.delivery import by_kind, machineconfig, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, conflict_problem
 from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
+from dpu_operator.plan.dry_runs import plan_dry_runs
 from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.health import findings, host_ovnkube, service
 from dpu_operator.plan.health.hosts import Hosts
@@ -35,7 +36,6 @@ from dpu_operator.plan.layout import Layout, build_layout, operand
 from dpu_operator.plan.maintenance import gate, host_drains, reboots
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube import node_certificates
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
@@ -130,7 +130,7 @@ def with_layout(
         lookups_needed=layout.lookups_needed,
         polls_leases=has_leases and layout.has_hosts,
         wanted_leases=_wanted_leases(infra, mapped, services) if has_leases else (),
-        taints_nodes_with=text_at(dpu_host_label(tenant), "key") if evaluation.taints and layout.has_hosts else None,
+        dry_runs=plan_dry_runs(infra, layout.dependent_hosts),
         has_hosts=layout.has_hosts,
         wants_card_macs=layout.wants_card_macs,
         wants_host_ovnkube_pods=host_ovnkube.needs_pods(tenant),

@@ -27,7 +27,7 @@ from dpu_operator.model.clusters import (
     TenantCluster,
     Visibility,
 )
-from dpu_operator.model.fields import text_at
+from dpu_operator.model.dry_runs import HostWrite, Rejections
 from dpu_operator.model.health import State
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import SECRET, Obj
@@ -36,10 +36,10 @@ from dpu_operator.model.reasons import outlook
 from dpu_operator.observe import credentials, networks, once, snapshot
 from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources
-from dpu_operator.observe.watches import dpu_permissions, drain_permissions
+from dpu_operator.observe.watches import dpu_permissions, drain_permissions, dry_runs
 from dpu_operator.plan.cluster_identity import verified
+from dpu_operator.plan.dry_runs import plan_dry_runs
 from dpu_operator.plan.nodes import mac_addresses
-from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.registry.access.sources import RegistrySettings
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -145,11 +145,7 @@ async def _tenant(
             seen = await networks.with_networks(cluster, seen)
             tenant = verified(seen, infra)
             infra = await _with_permissions(infra, tenant, of_dpus or Reading(tenant.credential, access))
-            wanted = bool(prerequisites.drain_lines(infra, DrainPermissions()))
-            drains = prerequisites.drain_lines(infra, await drain_permissions.read(cluster)) if wanted else []
-            if prerequisites.taint_lines(infra, TaintPermission()):
-                label = text_at(dpu_host_label(tenant), "key")
-                drains += prerequisites.taint_lines(infra, await drain_permissions.try_taint(cluster, label))
+            drains = await _host_write_lines(cluster, infra, tenant)
     except UserError as error:
         return [tenant_line("kubeconfig", CheckResult.MISSING, f"{error.message} {error.hint}"), *rest]
     except ClusterError as error:
@@ -176,6 +172,20 @@ async def _tenant(
         *([change_line(infra, tenant, upgrade.release)] if upgrade else []),
         *(await _upgraded(infra, tenant, upgrade) if upgrade else []),
         *drains,
+    ]
+
+
+async def _host_write_lines(cluster: Cluster, infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
+    """Check that the operator may drain, taint and maintain each of the resource's hosts."""
+    wanted = plan_dry_runs(infra, prerequisites.own_hosts(infra, tenant))
+    rejections = await dry_runs.try_all(cluster, tenant.nodes, wanted) if wanted else Rejections()
+    drains = DrainPermissions()
+    if prerequisites.drain_lines(infra, drains):
+        drains = dataclasses.replace(await drain_permissions.read(cluster), refusal=rejections.of(HostWrite.CORDON))
+    return [
+        *prerequisites.drain_lines(infra, drains),
+        *prerequisites.taint_lines(infra, TaintPermission(rejections.of(HostWrite.TAINT))),
+        *prerequisites.consent_lines(rejections.of(HostWrite.EMPTY)),
     ]
 
 

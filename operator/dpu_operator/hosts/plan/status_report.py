@@ -8,6 +8,7 @@ from dpu_operator.hosts.plan.checks.result import POOL_CHECK, CheckGroup, groupe
 from dpu_operator.hosts.plan.schedule import Direction, Move
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.spec_diff import SpecDiff
+from dpu_operator.model import consent
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.fields import condition, map_at, text_at
 from dpu_operator.model.kinds import Obj
@@ -91,7 +92,7 @@ class StatusBuilder:
             "pending": [_item(move, move.failure or move.message) for move in moves[:_LISTED]],
             "failures": [_item(move, move.failure) | attempt for move in moves if move.failure][:_LISTED],
             "checks": [
-                {"result": str(each.result), "message": bounded(each.message, MESSAGE_LIMIT)}
+                {"result": str(each.result), "message": _for_status(each.message)}
                 | {"count": len(each.hosts), "names": each.hosts[:_LISTED]}
                 for each in self.checks[:_LISTED]
             ],
@@ -159,6 +160,14 @@ def unknown(config: Obj, why: str) -> HostsReport:
     return _as_before(config, Condition(TYPE, Truth.UNKNOWN, Reason.HOSTS_UNKNOWN, f"No host moves, because {why}."))
 
 
+def with_lockout(report: HostsReport, rejection: str) -> HostsReport:
+    """Return the report, which is not True while a policy rejects every write to one of its hosts."""
+    if not rejection or report.condition.status is not Truth.TRUE:
+        return report
+    message = f"{report.condition.message} {consent.describe_lockout(rejection)}"
+    return replace(report, condition=_false(Reason.HOST_CHECK_FAILED, message))
+
+
 def last_problem(config: Obj) -> HostsReport | None:
     """Return the report in the status if it depends on findings, which a restarted operator does not have yet."""
     last = condition(config, TYPE) or {}
@@ -173,7 +182,11 @@ def _as_before(config: Obj, reported: Condition) -> HostsReport:
 
 
 def _item(move: Move, message: str) -> Obj:
-    return {"name": move.host, "action": str(move.direction), "message": bounded(message, MESSAGE_LIMIT)}
+    return {"name": move.host, "action": str(move.direction), "message": _for_status(message)}
+
+
+def _for_status(message: str) -> str:
+    return bounded(consent.complete_remedy(message), MESSAGE_LIMIT)
 
 
 def _describe(move: Move) -> str:
@@ -181,4 +194,4 @@ def _describe(move: Move) -> str:
 
 
 def _false(reason: Reason, message: str) -> Condition:
-    return Condition(TYPE, Truth.FALSE, reason, message)
+    return Condition(TYPE, Truth.FALSE, reason, consent.complete_remedy(message))

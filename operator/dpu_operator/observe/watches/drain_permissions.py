@@ -1,14 +1,12 @@
-"""Checks whether the operator's kubeconfig has the permissions to drain or taint a tenant's host."""
+"""Checks whether the operator's kubeconfig has the permissions to drain a tenant's host."""
 
-from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.permissions import Permissions
-from dpu_operator.model.clusters import DrainPermissions, TaintPermission, Visibility
+from dpu_operator.model.clusters import DrainPermissions, Visibility
 from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Kind
-from dpu_operator.model.objects import FIELD_MANAGER, Ref, ref_of
+from dpu_operator.model.objects import Ref
 from dpu_operator.observe.once import listed
-from dpu_operator.observe.scope import tenant_node
-from dpu_operator.plan.maintenance import taints
 from dpu_operator.plan.maintenance.reboots import EVICT
 
 Permission = tuple[str, Kind, str]
@@ -48,22 +46,3 @@ async def read(cluster: Cluster) -> DrainPermissions:
         if served and not all(granted):
             missing.append("manage NodeMaintenances")
     return DrainPermissions(tuple(dict.fromkeys(missing)))
-
-
-async def try_taint(cluster: Cluster, host_label: str) -> TaintPermission:
-    """Taint one host as a dry run. Unlike an access review, that also covers the tenant's admission policies.
-
-    Raises:
-        ClusterError: a request failed.
-
-    """
-    hosts, _ = await cluster.list(NODE, label_selector=host_label, limit=1, keep=tenant_node)
-    for host in hosts[:1]:
-        patch = taints.patch_body(host, {taints.NO_SCHEDULE: cluster.now()}, FIELD_MANAGER)
-        try:
-            await cluster.merge_patch(ref_of(host), patch, dry_run=True)
-        except ApiError as error:
-            if error.status not in (403, 422):
-                raise
-            return TaintPermission(error.message)
-    return TaintPermission()

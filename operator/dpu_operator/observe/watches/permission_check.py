@@ -1,6 +1,6 @@
 """Checks a kubeconfig's permissions in the tenant, and repeats the check while any are missing.
 
-The checks are access reviews, so the tenant never sees a request that it would deny.
+The checks are access reviews or dry runs, so they change nothing in the tenant.
 """
 
 import asyncio

@@ -55,13 +55,14 @@ from dpu_operator.model.clusters import (
     TenantLink,
     Visibility,
 )
+from dpu_operator.model.dry_runs import DryRuns, HostWrite, Rejections
 from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.kinds import NODE, POD, SECRET, Kind, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import HostWork, Patch, TenantPlan
 from dpu_operator.observe import clusters, credentials, once
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR, OPERAND_SELECTOR, WRITTEN_KINDS, operand_pod
-from dpu_operator.observe.watches import dpu_cluster, dpu_permissions, drain_permissions
+from dpu_operator.observe.watches import dpu_cluster, dpu_permissions, drain_permissions, dry_runs
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.host_claims import Claimant, HostClaims
 from dpu_operator.observe.watches.infra import InfraWatches
@@ -142,10 +143,12 @@ class ResourceWatches:
         self._drain_permissions: PermissionCheck[frozenset[str], DrainPermissions] = PermissionCheck(
             DrainPermissions(), on_change=notify, check=lambda access, _: drain_permissions.read(self._client(access))
         )
-        self._taint_permission: PermissionCheck[str, TaintPermission] = PermissionCheck(
-            TaintPermission(),
+        rotation = dry_runs.HostRotation(self.tenant_node)
+        self._dry_runs: PermissionCheck[DryRuns, Rejections] = PermissionCheck(
+            Rejections(),
             on_change=notify,
-            check=lambda access, label: drain_permissions.try_taint(self._client(access), label),
+            check=lambda access, wanted: rotation.try_next(self._client(access), wanted),
+            interval=dry_runs.INTERVAL,
         )
         self._dpu_cluster = PermissionCheck(
             dpu_cluster.Comparison(), on_change=functools.partial(on_tenant, None, None), check=dpu_cluster.compare
@@ -229,7 +232,7 @@ class ResourceWatches:
             self._before = self.tenant_cluster() if same_namespace else UNSEEN_TENANT
             self.tenant = None
             self._drain_permissions.want(None, None)  # these two use its client
-            self._taint_permission.want(None, None)
+            self._dry_runs.want(None, None)
             await tenant.close()
         self._start_tenant(reading.access)
 
@@ -286,8 +289,11 @@ class ResourceWatches:
             self._drain_permissions.want(self.tenant.access, forbidden | self.tenant.drains.refused)
         else:
             self._drain_permissions.want(None, None)
-        label = plan.taints_nodes_with
-        self._taint_permission.want(self.tenant.access if self.tenant and label else None, label)
+        nothing_to_test = plan.dry_runs is not None and not plan.dry_runs.hosts
+        if self.tenant is None or nothing_to_test:
+            self._dry_runs.want(None, None)
+        else:
+            self._dry_runs.want(self.tenant.access, plan.dry_runs)
         if self.tenant is not None:
             self.tenant.watch_account()
             if plan.wants_host_ovnkube_pods:
@@ -318,7 +324,7 @@ class ResourceWatches:
             return max(0.0, SYNC_TIMEOUT - (now - max(self._tenant_since, listed)))
         if not self._dpu_cluster.settled:
             return max(0.0, SYNC_TIMEOUT - (now - self._dpu_cluster.requested_at))
-        checks = (self._pod_permissions, self._drain_permissions, self._taint_permission, tenant.drains, tenant.leases)
+        checks = (self._pod_permissions, self._drain_permissions, self._dry_runs, tenant.drains, tenant.leases)
         pending = [each.requested_at for each in checks if not each.settled]
         if to_report and pending:
             return max(0.0, SYNC_TIMEOUT - (now - max(pending)))
@@ -352,6 +358,11 @@ class ResourceWatches:
     def tenant_node(self, name: str) -> Obj | None:
         return self.tenant.nodes.get(name).object if self.tenant else None
 
+    @property
+    def rejections(self) -> Rejections:
+        """The result of the latest dry runs on the resource's hosts."""
+        return self._dry_runs.of(self.tenant.access if self.tenant else None)
+
     def tenant_cluster(self) -> TenantCluster:
         """Return a snapshot of the tenant. Anything not read yet is filled in from the previous watches."""
         before = _suspended(self._violation) if self._violation else self._before
@@ -370,6 +381,7 @@ class ResourceWatches:
             before = UNSEEN_TENANT
         older = {k: seen for k, seen in before.objects.items() if now.seen(k).visibility is Visibility.UNSEEN}
         nodes = before if now.nodes_visibility is Visibility.UNSEEN else now
+        reviewed = self._drain_permissions.of(self.tenant.access)
         return dataclasses.replace(
             now,
             objects={**now.objects, **older},
@@ -377,8 +389,8 @@ class ResourceWatches:
             nodes_visibility=nodes.nodes_visibility,
             card_macs=now.card_macs or before.card_macs,
             networks=now.networks if self.tenant.attachments.settled else before.networks,
-            drain_permissions=self._drain_permissions.of(self.tenant.access),
-            taint_permission=self._taint_permission.of(self.tenant.access),
+            drain_permissions=dataclasses.replace(reviewed, refusal=self.rejections.of(HostWrite.CORDON)),
+            taint_permission=TaintPermission(self.rejections.of(HostWrite.TAINT)),
             starting_pods=self._starting_pods.found,
         )
 
@@ -474,7 +486,7 @@ class ResourceWatches:
 
     async def close_tenant(self) -> None:
         """Stop the tenant's watches and checks. The last known state is kept until `refresh` restarts them."""
-        checks = (self._pod_permissions, self._drain_permissions, self._taint_permission, self._dpu_cluster)
+        checks = (self._pod_permissions, self._drain_permissions, self._dry_runs, self._dpu_cluster)
         await asyncio.gather(*(check.close() for check in checks), self._starting_pods.close())
         for check in checks:
             check.want(None, None)

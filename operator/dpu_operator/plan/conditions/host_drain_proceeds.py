@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from dpu_operator.model import consent
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.health import Fact
 from dpu_operator.model.planned import Condition, Truth
@@ -21,7 +22,7 @@ _ORDER = (
 def condition(tenant: TenantCluster, facts: Iterable[Fact]) -> Condition:
     """Summarize the DPUs' drain facts: what blocks a drain, or else what is in progress."""
     facts = sorted(facts, key=lambda fact: _ORDER.index(known_reason(fact.reason)))
-    if message := drains.missing_permission(tenant):
+    if message := drains.missing_permission(tenant) or describe_refusal(tenant.drain_permissions.refusal):
         override = next((fact.remedy for fact in facts if fact.reason == Reason.DRAIN_NOT_PERMITTED), "")
         return Condition(TYPE, Truth.FALSE, Reason.DRAIN_NOT_PERMITTED, f"{message} {override}".strip())
     if not facts:
@@ -31,4 +32,14 @@ def condition(tenant: TenantCluster, facts: Iterable[Fact]) -> Condition:
         return Condition(TYPE, Truth.TRUE, reason, first.message)
     others = sum(fact.reason == reason for fact in facts) - 1
     also = f" The same is true of {counted(others, 'other DPU')}." if others else ""
-    return Condition(TYPE, Truth.FALSE, reason, f"{first.text}{also}")
+    return Condition(TYPE, Truth.FALSE, reason, consent.complete_remedy(f"{first.text}{also}"))
+
+
+def describe_refusal(why: str) -> str:
+    """Return the message for the tenant's response to a cordon's dry run, or an empty string if it passed."""
+    if not why:
+        return ""
+    return (
+        f"The tenant rejects the operator's cordon ({why.rstrip('.')}), so that host can't be drained. Ask the "
+        f"tenant's administrator to apply the output of `dpu-operator tenant-rbac --maintenance`. {consent.RENEW}"
+    )

@@ -1,5 +1,6 @@
 """The condition HostTaintsApplied: whether each host that is not served has its taint, and no other one."""
 
+from dpu_operator.model import consent
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import condition as condition_of
 from dpu_operator.model.fields import name_of, text_at
@@ -45,10 +46,10 @@ def _describe_withheld(hosts: list[TaintedHost]) -> str:
 
 
 def describe_refusal(why: str) -> str:
+    response = consent.complete_remedy(why).rstrip(".")
     return (
-        f"The tenant rejects the operator's taint ({why.rstrip('.')}). Run `dpu-operator add-tenant` again, or ask the "
-        "tenant's administrator to apply the output of `dpu-operator tenant-rbac`. With spec.hosts, also apply that of "
-        "`dpu-operator hosts manifests` again."
+        f"The tenant rejects the operator's taint ({response}). Run `dpu-operator add-tenant` again, or ask the "
+        f"tenant's administrator to apply the output of `dpu-operator tenant-rbac`. {consent.RENEW}"
     )
 
 

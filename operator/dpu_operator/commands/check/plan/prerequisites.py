@@ -13,7 +13,8 @@ from dpu_operator.model.clusters import (
     TenantCluster,
     Visibility,
 )
-from dpu_operator.model.fields import name_of
+from dpu_operator.model.consent import describe_lockout
+from dpu_operator.model.fields import labels_of, name_of, text_at
 from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
@@ -21,6 +22,7 @@ from dpu_operator.model.shell import quoted
 from dpu_operator.observe.snapshot import OPERATOR, Installed
 from dpu_operator.plan.conditions import (
     drain_gate_ready,
+    host_drain_proceeds,
     host_taints_applied,
     nodes_mapped,
     system_pods_placed,
@@ -33,6 +35,7 @@ from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
 from dpu_operator.plan.health.mapping import as_fact
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.nodes import spare_nodes
+from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.nodes.unread import outsiders
@@ -154,6 +157,8 @@ def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[Chec
             "recreated. Apply the output of `dpu-operator tenant-rbac --maintenance`."
         )
         return [tenant_line("drains", CheckResult.MISSING, message)]
+    if permissions.refusal:
+        return [tenant_line("drains", CheckResult.MISSING, host_drain_proceeds.describe_refusal(permissions.refusal))]
     if not settings.drain_hosts:
         return [
             tenant_line("drains", CheckResult.OK, "The operator may recreate pods after a reboot of their host's DPU.")
@@ -175,6 +180,19 @@ def taint_lines(infra: InfraCluster, permission: TaintPermission) -> list[CheckL
     return [
         tenant_line("taints", CheckResult.OK, "Nothing keeps the operator from tainting a host that is not served.")
     ]
+
+
+def consent_lines(rejection: str) -> list[CheckLine]:
+    """Report a host of `spec.hosts` that the tenant's consent excludes."""
+    return [tenant_line("consent", CheckResult.MISSING, describe_lockout(rejection))] if rejection else []
+
+
+def own_hosts(infra: InfraCluster, tenant: TenantCluster) -> tuple[str, ...]:
+    """Return the nodes that have left their network to a DPU of this resource."""
+    mapping = dpu_mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
+    label = text_at(dpu_host_label(tenant), "key")
+    hosts = {name_of(node) for node in tenant.nodes if label in labels_of(node)}
+    return tuple(sorted(hosts & mapping.claimed))
 
 
 def _mtu(members: Evaluated[Obj], tenant: TenantCluster) -> list[CheckLine]:

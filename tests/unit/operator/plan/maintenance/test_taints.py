@@ -122,7 +122,7 @@ def test_ready_pod_does_not_hide_a_fault(fault):
     site.run(DELAY)
     assert (site.condition("Degraded").status, list(site.plan.counts.unwell)) == ("True", ["dpu-0"])
     assert (site.condition("Available").status, site.plan.counts.unserved) == ("True", 1)
-    assert (site.writes, site.condition(), site.plan.taints_nodes_with) == (0, None, None)
+    assert (site.writes, site.condition(), site.plan.dry_runs.hosts) == (0, None, {})
 
 
 def test_tenant_is_not_available_if_no_host_is_served():
