@@ -108,6 +108,8 @@ def test_tenant_moves_to_certificates_and_shuts_a_dpu_out(stage, reader, agents)
     stage.wait_condition("TenantCredentialsValid", "True", contains="and no token", timeout=120)
     assert "token:" not in page.run_block("describe secret")
     page.run_block("create configmap env-overrides")
+    page.skip_block("rm -rf", "the lab's DPUs have no disks; test_script_certificate.py removes that folder")
+    assert "deleted" in page.run_block("delete pod")
     node = admin.get("v1/Node", DPUS[2])
     try:
         assert "no longer lets the DPUs act for dpu-host-2" in page.run_block("--shut-out")

@@ -95,6 +95,13 @@ def uses_certificates(infra: InfraCluster) -> bool:
     return _ANONYMOUS in map_at(infra.live.get(current_ref(infra)), "data")
 
 
+def has_returned_to_token(infra: InfraCluster) -> bool:
+    """Return whether the DPUs get the token, but pods from before that choice may still mount a Secret without it."""
+    if uses_certificates(infra):
+        return False
+    return any(_ANONYMOUS in map_at(infra.live[ref], "data") for ref in existing_refs(infra))
+
+
 def _annotation(infra: InfraCluster, key: str) -> str:
     return text_at(infra.live.get(Ref(SECRET, infra.namespace, kubeconfig_name(infra))), "metadata", "annotations", key)
 

@@ -23,6 +23,7 @@ from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.nodes.variables import bound_host, node_env_ref
 from dpu_operator.plan.objects import content_hash
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import has_returned_to_token
 from dpu_shared.errors import UserError
 from dpu_shared.node_certificate import ERROR, ISSUED, REQUEST, SIZE_LIMIT
 
@@ -37,17 +38,24 @@ _INVALID = (ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion)
 def orders(
     infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Obj], mapping: NodeMapping
 ) -> Iterator[CertificateOrder]:
-    """Yield the open requests of the DPUs whose binding to their host has been stored."""
+    """Yield the open requests of the DPUs whose binding to their host has been stored.
+
+    After a return to the token, a pod needs certificates until the rollout replaces it. That takes no binding: its DPU
+    is entitled to the token, which can request the certificate of any admitted host.
+    """
     is_verified = infra.node_credential.usable and not infra.node_credential_unverified
     if tenant.link.state is not LinkState.UP or mapping.unknown or not is_verified:
         return
     variables = infra.live.get(node_env_ref(infra.namespace))
+    needs_binding = not has_returned_to_token(infra)
     for node in (node for node in members if _annotation(node, REQUEST)):
         dpu, request = name_of(node), _annotation(node, REQUEST)
-        host = bound_host(variables, dpu)
+        host = mapping.tenant_nodes.get(dpu)
+        if not host or (needs_binding and host != bound_host(variables, dpu)):
+            continue
         if any(host in hosts for hosts in infra.claimed_by_others.values()):
             continue  # either claim may be forged
-        if host == mapping.tenant_nodes.get(dpu) and not is_issued(_annotation(node, ISSUED), request, infra.now):
+        if not is_issued(_annotation(node, ISSUED), request, infra.now):
             yield CertificateOrder(dpu, host, request, _annotation(node, ERROR))
 
 

@@ -272,8 +272,10 @@ WAY_SYMPTOMS = (
     ),
     _failure(
         r"\bUnauthorized\b|must be logged in to the server",
-        "the tenant rejects the kubeconfig for the DPUs",
-        "See the condition TenantCredentialsValid, and put a new one into its Secret",
+        "the tenant rejects ovnkube's credential",
+        # With node identity, ovnkube uses a certificate even if the DPUs also have the token.
+        "If the condition TenantCredentialsValid is False, follow its message. Otherwise, in a tenant with node "
+        "identity, discard the DPU's certificate as docs/dpu-credentials.md describes",
     ),
 )
 """Errors in connecting to the tenant's API server. ovnkube retries these, so they count only once it has given up."""

@@ -53,6 +53,19 @@ def test_token_is_released_only_on_request(world, value, released):
     assert ("token" in world.live(BOOTSTRAP)["data"], bool(ordered(world))) == (released, not released)
 
 
+def test_old_pods_get_certificates_after_a_return_to_the_token(world):
+    annotate_secret(world, {CREDENTIAL_ANNOTATION: "token", GENERATION_ANNOTATION: "1"})
+    assert "token" not in world.live(BOOTSTRAP)["data"]
+    assert ordered(world) == [("dpu-0", "dpu-host-0")]
+
+
+def test_second_move_to_certificates_needs_bindings_again(world):
+    annotate_secret(world, {CREDENTIAL_ANNOTATION: "token", GENERATION_ANNOTATION: "1"})
+    annotate_secret(world, {CREDENTIAL_ANNOTATION: "certificate"})
+    world.server.remove(config_map("ovnkube-node-env"))
+    assert ordered(world) == []
+
+
 def test_deleted_webhook_does_not_release_the_token(world):
     world.tenant_object(TenantKey.IDENTITY_WEBHOOK, Seen(Visibility.ABSENT))
     assert world.plan().steps == ()

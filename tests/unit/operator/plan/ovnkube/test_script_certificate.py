@@ -2,12 +2,15 @@
 
 import contextlib
 import datetime as dt
+import shutil
 import stat
 
 import pytest
 
+from dpu_agent.report.certificate_relay import FOLDERS
 from dpu_operator.model.planned import CertificateOrder
 from dpu_operator.plan.ovnkube.node_certificates import signing_request
+from tests.unit.docpages import ROOT
 from tests.unit.operator.certificates import DAY, issue, request, world_with
 from tests.unit.operator.plan.ovnkube.test_script_identity import IdentityBox
 from tests.unit.operator.plan.ovnkube.test_scripts import stop
@@ -74,6 +77,14 @@ def test_unusable_certificate_is_replaced(box, damage):
     current.write_text(pairs.get(damage, ""))
     (box.certs / "issued.crt").write_text(issue(first, TOMORROW))  # as a kill before the cleanup leaves it
     assert obtain(box) != first
+
+
+def test_discarded_certificate_is_replaced(box):
+    assert f"sudo rm -rf {' '.join(FOLDERS)}\n" in (ROOT / "docs/dpu-credentials.md").read_text()
+    first = obtain(box)
+    shutil.rmtree(box.certs)
+    assert obtain(box) != first
+    assert len(box.calls("ovnkube")) == 2
 
 
 @pytest.mark.parametrize(

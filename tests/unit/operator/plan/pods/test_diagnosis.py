@@ -69,7 +69,7 @@ def test_no_network_advice_if_the_agent_reaches_the_api(cause):
 
 
 def test_credential_advice_ignores_the_agents_check():
-    assert "put a new one into its Secret" in remedy("Unauthorized", report=reported(REACHED))
+    assert "discard the DPU's certificate" in remedy("Unauthorized", report=reported(REACHED))
 
 
 def test_chassis_id_mismatch_needs_an_id_on_the_node():

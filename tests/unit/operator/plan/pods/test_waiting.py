@@ -341,7 +341,7 @@ def test_table_covers_every_known_message():
         ("tls: failed to verify certificate: x509: certificate signed by unknown authority", "does not trust"),
         ("dial tcp 192.0.2.1:6443: connect: no route to host", "can't reach"),
         ("dial tcp 192.0.2.1:6443: i/o timeout", "can't reach"),
-        ("the server has asked for the client to provide credentials: Unauthorized", "rejects the kubeconfig"),
+        ("the server has asked for the client to provide credentials: Unauthorized", "rejects ovnkube"),
         ('failed calling webhook "x": dial tcp 192.0.2.1:443: connect: connection refused', ""),
     ],
 )
