@@ -131,5 +131,7 @@ def test_stolen_dpu_is_limited_to_its_host_and_shut_out(added, add_tenant, certi
         assert add_tenant("--admit", HOST)[0] == 0
         assert "its DPU was shut out" in denial(thief, renewal())
         tenant.admin.patch(*ROLE, {"metadata": {"annotations": {SHUT_OUT: f"{HOST}=2020-01-01T00:00:00Z"}}})
+        added.wait_condition("TenantCredentialsValid", "False", reason="ShutOutOverdue", namespace=SPACE)
         assert add_tenant()[0] == 0
+        added.wait_condition("TenantCredentialsValid", "True", namespace=SPACE)
         added.wait(lambda: denial(thief, renewal()) == "", "renewals for the host's next DPU")

@@ -9,6 +9,7 @@ from typing import Protocol, TypeVar
 from dpu_operator.model.fields import list_at, text_at
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import (
+    CLUSTER_ROLE,
     CLUSTER_VERSION,
     CONFIG_MAP,
     DAEMON_SET,
@@ -22,7 +23,7 @@ from dpu_operator.model.kinds import (
     Obj,
 )
 from dpu_operator.model.leases import HostLeases
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
 from dpu_operator.model.service import Claim
 
 _T_co = TypeVar("_T_co", covariant=True)
@@ -127,6 +128,7 @@ class TenantKey(enum.Enum):
     """Exists only while the tenant upgrades from 4.13 to 4.14."""
     SCRIPT_LIB = (CONFIG_MAP, "ovnkube-script-lib")
     IDENTITY_WEBHOOK = (VALIDATING_WEBHOOK, "network-node-identity.openshift.io")
+    DPU_ROLE = (CLUSTER_ROLE, DPUS_ACCOUNT)
     INFRASTRUCTURE = (INFRASTRUCTURE, "cluster")
     """Watched only if the tenant has a single node without a DPU. Its topology shows whether that is enough."""
 

@@ -268,6 +268,9 @@ class Reason(enum.StrEnum):
     RENEWAL_FAILED = ("RenewalFailed", Course.PERSISTENT,
         "the operator could not [renew a token](tokens.md), which works until the date in the message",
         "follow the message; the operator keeps trying")
+    SHUT_OUT_OVERDUE = ("ShutOutOverdue", Course.PERSISTENT,
+        "the certificate of a DPU that was [shut out](dpu-credentials.md#shut-a-dpu-out) has expired, but the tenant "
+        "still denies its host's renewals", "run `add-tenant` again, without `--shut-out`")
     EXPIRED = ("Expired", Course.PERSISTENT, "the kubeconfig has expired", "[replace it](tokens.md)")
     UNAUTHORIZED = ("Unauthorized", Course.PERSISTENT,
         "the tenant rejects the kubeconfig: its account or token is gone",

@@ -235,6 +235,7 @@ OPTIONAL = (
     TenantKey.INTERCONNECT_STATE,
     TenantKey.SCRIPT_LIB,
     TenantKey.IDENTITY_WEBHOOK,
+    TenantKey.DPU_ROLE,
     TenantKey.INFRASTRUCTURE,
 )
 """Tenant objects that make the checks more precise. The operator also works if it may not read them."""

@@ -206,7 +206,7 @@ def _tenant_keys(tenant: TenantCluster, layout: Layout) -> tuple[TenantKey, ...]
     return (*needed, TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
 
 
-_INTERCONNECT = (TenantKey.CONTROL_PLANE, TenantKey.SCRIPT_LIB, TenantKey.IDENTITY_WEBHOOK)
+_INTERCONNECT = (TenantKey.CONTROL_PLANE, TenantKey.SCRIPT_LIB, TenantKey.IDENTITY_WEBHOOK, TenantKey.DPU_ROLE)
 OPTIONAL_OBJECTS = {
     Topology.CENTRAL: (TenantKey.INTERCONNECT_STATE,),
     Topology.SINGLE_ZONE: (TenantKey.INTERCONNECT_STATE, *_INTERCONNECT),
@@ -279,6 +279,7 @@ def _wake_at(situation: Situation, evaluation: Evaluation, heard: dt.datetime | 
     moments = (
         *service.deadlines(situation.services),
         next_report_check(heard, infra.now) if heard else None,
+        tenant_credentials_valid.next_overdue_denial(tenant, infra.now),
         tenant_credentials_valid.wake_at(tenant.credential, infra.now),
         tenant_credentials_valid.wake_at(infra.node_credential, infra.now),
         waiting.next_deadline(operand(infra), infra.pods, infra.now),

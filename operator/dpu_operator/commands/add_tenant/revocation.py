@@ -9,7 +9,6 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 
 from dpu_operator.commands.add_tenant.choices import stored_credential
-from dpu_operator.commands.tenant_rbac import identity_policy
 from dpu_operator.commands.tenant_rbac.rbac_objects import Purpose
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.clusters import InfraCluster, Visibility
@@ -19,6 +18,7 @@ from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
 from dpu_operator.plan.ovnkube.node_certificates import LIFETIME
+from dpu_operator.plan.tenant import dpu_role
 from dpu_operator.plan.tenant.token_renewal import ACCOUNTS
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -58,13 +58,13 @@ def deny_renewals(
 
     A host and its next DPU have the same user name as the stolen one, so the denial must end. A policy has no clock.
     """
-    before = identity_policy.read_shut_out(role)
+    before = dpu_role.read_shut_out(role)
     if purpose.node_role is not None or not (before or hosts):
         return None, []
     if not purpose.has_policies:
         return None, ["This release has no admission policies, so the DPU can renew its certificates indefinitely."]
     denied = {host: until for host, until in before.items() if now < until} | dict.fromkeys(hosts, now + _DENIED_FOR)
-    return identity_policy.format_shut_out(denied), [
+    return dpu_role.format_shut_out(denied), [
         f"ovnkube can't renew the certificates of {host}, and restarts when they expire. To end that, run add-tenant "
         f"without --shut-out after {until.astimezone(dt.UTC):%F %H:%M} UTC, when the stolen one has expired."
         for host, until in sorted(denied.items())

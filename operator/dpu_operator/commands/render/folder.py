@@ -49,6 +49,7 @@ _SUFFIXES = (".yaml", ".yml", ".json")
 _KINDS = {key.kind.kind for key in TenantKey} | {kind.kind for kind in WRITTEN_KINDS}
 _KINDS |= {kind.kind for kind in (MACHINE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIGURATION, NAMESPACE, NODE)}
 _KINDS |= {kind.kind for kind in MIRROR_KINDS}
+_KINDS.remove(TenantKey.DPU_ROLE.kind.kind)  # a dump has hundreds, and none affects what is rendered
 _KINDS.add(SRIOV_NODE_STATE.kind)
 """The kinds that the plan reads. Other objects in the folder are skipped."""
 LIMIT = 1 << 30

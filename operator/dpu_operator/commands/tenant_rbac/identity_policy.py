@@ -5,18 +5,12 @@ The tenant lets every ovnkube write the ConfigMaps with all nodes' start scripts
 to a year. ovnkube needs none of that. The policy's parameter is the DPUs' ClusterRole, which names the hosts.
 """
 
-import datetime as dt
-from collections.abc import Mapping
-
 from dpu_operator.hosts.plan import account_policies as limits
-from dpu_operator.model.fields import parse_time, text_at
 from dpu_operator.model.kinds import CLUSTER_ROLE, CONFIG_MAP, LEASE, SIGNING_REQUEST, Obj
 from dpu_operator.model.objects import DPUS_ACCOUNT
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import node_user
 from dpu_operator.plan.ovnkube.node_certificates import LIFETIME, SIGNER, USER_PREFIX
-
-SHUT_OUT = "dpu.openshift.io/shut-out"
-"""On the DPUs' ClusterRole: `HOST=TIME,…`. These hosts' certificates are not renewed, and have expired by that time."""
+from dpu_operator.plan.tenant.dpu_role import SHUT_OUT
 
 _HOST = f"request.userInfo.username.substring({len(USER_PREFIX)})"
 _IS_SHUT_OUT = f"(',' + params.metadata.?annotations[?'{SHUT_OUT}'].orValue('')).contains(',' + {_HOST} + '=')"
@@ -50,12 +44,3 @@ def objects(tenant_namespace: str) -> tuple[Obj, Obj]:
     binding = limits.binding(policy, DPUS_ACCOUNT)
     binding["spec"]["paramRef"] = {"name": DPUS_ACCOUNT, "parameterNotFoundAction": "Allow"}
     return policy, binding
-
-
-def read_shut_out(role: Obj | None) -> dict[str, dt.datetime]:
-    entries = (each.partition("=") for each in text_at(role, "metadata", "annotations", SHUT_OUT).split(","))
-    return {host: until for host, _, text in entries if (until := parse_time(text))}
-
-
-def format_shut_out(hosts: Mapping[str, dt.datetime]) -> str:
-    return ",".join(f"{host}={until.astimezone(dt.UTC):%FT%TZ}" for host, until in sorted(hosts.items()))

@@ -35,6 +35,7 @@ from dpu_operator.model.objects import (
     TAINTED_BY,
     UNSERVED_TAINT,
 )
+from dpu_operator.plan.tenant import dpu_role
 
 MAINTENANCE = "dpu-operator-maintenance"
 """The name of the roles that allow the operator to drain hosts."""
@@ -80,7 +81,7 @@ class Purpose:
     token_renewal: bool = True
     """Whether the operator may request tokens for both accounts."""
     shut_out: str | None = None
-    """The value of `identity_policy.SHUT_OUT`, or None to leave it out."""
+    """The value of `dpu_role.SHUT_OUT`, or None to leave it out."""
 
 
 def objects(purpose: Purpose) -> list[Obj]:
@@ -165,7 +166,7 @@ def _pods(purpose: Purpose) -> list[Obj]:
         return [_binding(name, namespace, own, account=DPUS_ACCOUNT) for namespace in (purpose.tenant_namespace, None)]
     role, binding = _granted(DPUS_ACCOUNT, None, impersonation_rules(purpose.nodes))
     if purpose.shut_out is not None:
-        role["metadata"]["annotations"] = {identity_policy.SHUT_OUT: purpose.shut_out}
+        role["metadata"]["annotations"] = {dpu_role.SHUT_OUT: purpose.shut_out}
     return [*(identity_policy.objects(purpose.tenant_namespace) if purpose.has_policies else ()), role, binding]
 
 

@@ -18,6 +18,7 @@ TYPES = ("Available", "Progressing", "Degraded")
 WARNINGS = (
     Reason.EXPIRES_SOON,
     Reason.RENEWAL_FAILED,
+    Reason.SHUT_OUT_OVERDUE,
     Reason.VERSION_DIFFERS,
     Reason.PROTECTION_NOT_ENFORCED,
     Reason.TOO_FEW_NODES,

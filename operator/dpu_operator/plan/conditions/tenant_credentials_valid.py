@@ -9,6 +9,7 @@ from dpu_operator.model.clusters import (
     LinkState,
     RequiredPermissions,
     TenantCluster,
+    TenantKey,
     Visibility,
 )
 from dpu_operator.model.fields import labels_of, name_of, text_at
@@ -19,14 +20,16 @@ from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import uses_certificates
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
-from dpu_operator.plan.tenant import token_renewal
+from dpu_operator.plan.tenant import dpu_role, token_renewal
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
 
 TYPE = "TenantCredentialsValid"
 """True if the tenant accepts the kubeconfigs, their renewal does not fail, and they do not expire soon. Soon means
 within 30 days. For a credential that lasts less than 300 days, it means within the last tenth of its lifetime. For the
-tokens of the accounts that `add-tenant` and `tenant-rbac` create, that rule applies below 60 days."""
+tokens of the accounts that `add-tenant` and `tenant-rbac` create, that rule applies below 60 days. It is also False
+if the last step of shutting a DPU out is overdue."""
 TENANT_RBAC = "`dpu-operator tenant-rbac`"
+_LONGEST_NAME = 253
 WARN = dt.timedelta(days=30)
 """How long before a credential expires the warning starts."""
 SHORT_LIVED_SHARE = 10
@@ -53,6 +56,12 @@ def wake_at(credential: Credential, now: dt.datetime) -> dt.datetime | None:
     """Return when the credential is next due for renewal, enters its warning period or expires, or None."""
     moments = (token_renewal.due_at(credential), warning_time(credential), credential.expires)
     return min((moment for moment in moments if moment is not None and moment > now), default=None)
+
+
+def next_overdue_denial(tenant: TenantCluster, now: dt.datetime) -> dt.datetime | None:
+    """Return when the next denial of a host's certificate renewals has served its purpose, or None."""
+    denials = dpu_role.read_shut_out(tenant.object(TenantKey.DPU_ROLE))
+    return min((until for until in denials.values() if until > now), default=None)
 
 
 def expiry_times(infra: InfraCluster, tenant: TenantCluster) -> dict[str, dt.datetime]:
@@ -113,8 +122,8 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
     soon = _check_expiry(infra, name, tenant.credential)
     if soon is None and node_name and node_name != name:
         soon = _check_expiry(infra, node_name, infra.node_credential)
-    if soon is not None:
-        return soon
+    if warning := soon or _check_denials(tenant, wanted.identity.method, infra.now):
+        return warning
     end = f"expires on {_date(tenant.credential.expires)}" if tenant.credential.expires else "has no known expiry date"
     if tenant.link.state is LinkState.UP:
         accepted = f"{what} is accepted by the tenant's API server, and {end}.{_renewal_date(tenant.credential)}"
@@ -222,6 +231,19 @@ def _check_expiry(infra: InfraCluster, secret: str, credential: Credential) -> C
         return None
     remedy = "Before that, run `dpu-operator add-tenant`, or put a new kubeconfig into it."
     return _invalid(Reason.EXPIRES_SOON, f"{expires}. {remedy}")
+
+
+def _check_denials(tenant: TenantCluster, method: IdentityMethod, now: dt.datetime) -> Condition | None:
+    """Return a warning if the tenant denies a host's renewals although the stolen certificate has expired."""
+    denials = dpu_role.read_shut_out(tenant.object(TenantKey.DPU_ROLE))
+    overdue = sorted(host[:_LONGEST_NAME] for host, until in denials.items() if until <= now)
+    if not overdue or method is not IdentityMethod.BOOTSTRAP:
+        return None
+    return _invalid(
+        Reason.SHUT_OUT_OVERDUE,
+        f"The tenant still denies certificate renewals for {listed(overdue)}, so ovnkube restarts there once a day. "
+        "The certificate of the DPU that was shut out has expired. Run `dpu-operator add-tenant` to end the denial.",
+    )
 
 
 def _renewal_date(credential: Credential) -> str:
