@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from dpu_operator import cli
-from dpu_operator.commands.tenant_rbac.identity_policy import SHUT_OUT
 from dpu_operator.kube.client import Cluster, Unreachable
+from dpu_operator.plan.tenant.dpu_role import SHUT_OUT, WITHDRAWN
 from tests.cluster import health
 from tests.cluster.spaces import is_observed
 from tools.lab.cluster.client import ApiError, Client
@@ -38,7 +38,7 @@ def bare(idle):
     idle.wait(lambda: idle.lab.infra.admin.find(CONFIG, "cluster", SPACE) is None, "the resource to be deleted")
     idle.lab.infra.admin.delete("v1/Namespace", SPACE)
     idle.lab.credentials.install()
-    idle.lab.tenant.admin.patch(*ROLE, {"metadata": {"annotations": {SHUT_OUT: None}}})
+    idle.lab.tenant.admin.patch(*ROLE, {"metadata": {"annotations": {SHUT_OUT: None, WITHDRAWN: None}}})
     idle.kubeconfigs()
 
 

@@ -9,7 +9,7 @@ import contextlib
 import pytest
 
 from dpu_agent.report.certificate_relay import FOLDERS
-from dpu_operator.commands.tenant_rbac.identity_policy import SHUT_OUT
+from dpu_operator.plan.tenant.dpu_role import SHUT_OUT
 from dpu_shared import node_certificate, node_report
 from tests.cluster.reporter import reporting
 from tests.cluster.test_add_tenant import ROLE, SPACE, add_tenant, added, bare, map_dpu, rejoin, status_of

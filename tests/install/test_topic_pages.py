@@ -113,6 +113,7 @@ def test_tenant_moves_to_certificates_and_shuts_a_dpu_out(stage, reader, agents)
     node = admin.get("v1/Node", DPUS[2])
     try:
         assert "no longer lets the DPUs act for dpu-host-2" in page.run_block("--shut-out")
+        assert "Applied." in page.run_block("get ovnkubeconfig", tenant_2="tenant-1")
     finally:
         rejoin(stage, node)
     assert page.left == []

@@ -13,8 +13,9 @@ from dpu_operator.commands.add_tenant import (
     observe,
     resource,
     revocation,
+    siblings,
 )
-from dpu_operator.commands.add_tenant.admission import Consent
+from dpu_operator.commands.add_tenant.admission import Admission, Consent, rebase_role
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
 from dpu_operator.commands.add_tenant.options import SetupOptions
 from dpu_operator.commands.check.plan import prerequisites
@@ -23,23 +24,25 @@ from dpu_operator.commands.common.prompt import is_unattended, require_confirmat
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.hosts.plan.changes import NeededChange, changes
-from dpu_operator.hosts.plan.impersonation import admitted_hosts
+from dpu_operator.hosts.plan.impersonation import ROLE_REF, admitted_hosts
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import server_url
-from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.certificates import ca_bundle
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.checks import CheckLine, CheckResult
-from dpu_operator.model.clusters import InfraCluster, TenantKey
+from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import text_at
-from dpu_operator.model.kinds import NODE, SECRET, SERVICE_ACCOUNT, Obj
+from dpu_operator.model.kinds import NODE, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, Ref, ref_of
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.plan import cluster_identity
 from dpu_operator.plan.field_owners import MANAGER
-from dpu_operator.plan.tenant import token_renewal
+from dpu_operator.plan.tenant import dpu_role, token_renewal
 from dpu_shared import console
 from dpu_shared.errors import UserError
+
+_ROLE_TRIES = 5
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -80,6 +83,10 @@ class _Work:
     revoke: bool = False
     shut_out: tuple[str, ...] = ()
     dpus: choices.DpuChoice = dataclasses.field(default_factory=choices.DpuChoice)
+    role: Obj | None = None
+    """The DPUs' ClusterRole as it was read."""
+    locked_out: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """Another resource whose tokens are revoked → the command that gives it new ones."""
 
     @property
     def token_renewal(self) -> bool:
@@ -112,6 +119,8 @@ def main(options: SetupOptions) -> int:
                     "Earlier tokens of the two accounts stop working within 10 seconds.",
                     "For what remains valid, see docs/dpu-credentials.md.",
                 )
+            for owner, command in work.locked_out.items():
+                show(f"{owner} can't reach the tenant or protect its hosts until you run:", f"  {command}")
         elif not as_json:
             _print_objects(work)
     if as_json:
@@ -143,23 +152,18 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, opti
         warnings += revocation.unrevoked(clusters.infra, (config, clusters.resource))
     warnings += choices.warnings(dpus, clusters.infra, node_identity=setup.node_identity)
     for name, account in accounts.items():
-        stored = _stored_endpoint(clusters.infra, name)
+        stored = choices.stored_endpoint(clusters.infra, name)
         entry = await endpoint.choose(sources, stored)
-        annotations = tokens[name].annotations | (dpus.annotations if account == DPUS_ACCOUNT else {})
-        secret = kubeconfigs.secret(namespace, name, annotations)
+        for_dpus = dpus.annotations if account == DPUS_ACCOUNT else choices.withhold_from_dpus(clusters.resource, name)
+        secret = kubeconfigs.secret(namespace, name, tokens[name].annotations | for_dpus)
         credentials.append(_Credential(secret, account, entry, stored, tokens[name]))
         warnings += endpoint.warnings(entry, stored, tenant)
     return _Work(
         desired_state.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), changed,
         warnings=tuple(dict.fromkeys(warnings)), replacement=_replacement(clusters),
-        revoke=revoke, shut_out=tuple(options.shut_out), dpus=dpus,
+        revoke=revoke, shut_out=tuple(options.shut_out), dpus=dpus, role=clusters.dpu_role,
+        locked_out=siblings.renewal_commands(clusters.siblings, options, tenant.server) if revoke else {},
     )  # fmt: skip
-
-
-def _stored_endpoint(infra: InfraCluster, name: str) -> Obj | None:
-    if not choices.stored_credential(infra, name).usable:
-        return None
-    return kubeconfigs.stored_endpoint(infra.live[Ref(SECRET, infra.namespace, name)])
 
 
 def _read_ca(path: Path) -> str:
@@ -178,7 +182,8 @@ def _consent(options: SetupOptions, clusters: desired_state.Clusters) -> Consent
 
     A script can still admit a tenant's first hosts: until then, nothing of the tenant has run on their DPUs.
     """
-    is_setup = clusters.resource is None or not any(admitted_hosts(clusters.dpu_role))
+    has_had_hosts = any(admitted_hosts(clusters.dpu_role)) or any(dpu_role.withdrawn_hosts(clusters.dpu_role))
+    is_setup = clusters.resource is None or not has_had_hosts
     is_prompted = not is_unattended(yes=options.yes)
     remove = {*options.remove_host, *revocation.hosts_of(options.shut_out, clusters.infra)}
     confirms_new = (is_setup or is_prompted) and not _revokes(options)
@@ -210,6 +215,7 @@ def _summary(work: _Work, setup: desired_state.Setup, infra: Access, tenant: Acc
         yield f"  no longer lets the DPUs act for {listed(removed, len(removed))}"
     if work.revoke:
         yield "  recreates both accounts, which revokes all of their tokens, also those of other OVNKubeConfigs"
+    yield from (f"  locks out {owner}, until you run add-tenant for it too" for owner in work.locked_out)
     is_renewed = any(each.token.renewed for each in work.credentials)
     yield "  creates two tokens" + (", and lets the operator renew them" if is_renewed else "")
     yield f"In the infra cluster {infra.host} this"
@@ -235,10 +241,17 @@ async def _write(work: _Work, setup: desired_state.Setup, infra: Access, tenant:
 
     The tokens are tested before they are stored, so that a working Secret is never replaced by a broken one. A DPU is
     shut out before they exist. The resource comes last, so that the operator finds everything that it needs.
+
+    The operator may react between any two writes, and may not have seen the earlier ones. So whatever it must respect
+    is part of the object that it concerns: withdrawn hosts are in the role, and who gets a token is in its Secret.
     """
     with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
         async with Cluster(tenant, manager=MANAGER) as client:
-            await _apply(client, (change.object for change in work.in_tenant))
+            for change in work.in_tenant:
+                if change.ref == ROLE_REF and work.role:
+                    await _update_role(client, change.object, setup.admission, work.role)
+                else:
+                    await client.apply(change.ref, change.object)
             await _shut_out(infra, setup.resource["metadata"]["namespace"], work.shut_out)
             if work.revoke:
                 await revocation.delete_accounts(client)
@@ -256,9 +269,22 @@ async def _write(work: _Work, setup: desired_state.Setup, infra: Access, tenant:
     with user_errors(infra, INFRA_PERMISSIONS):
         async with Cluster(infra, manager=MANAGER) as client:
             await _apply(client, (change.object for change in work.in_infra))
-            await _apply(client, secrets)
+            await _apply(client, reversed(secrets))  # the DPUs' first: it records the choices for a second run
             await resource.write(client, setup.resource, exists=all(change.fields for change in work.resource))
     return min(expires for _, expires in tokens)
+
+
+async def _update_role(tenant: Cluster, wanted: Obj, admission: Admission, read: Obj) -> None:
+    """Write the confirmed changes to the DPUs' role, and keep those that the operator has made meanwhile."""
+    for tries_left in reversed(range(_ROLE_TRIES)):
+        live = await tenant.get(ROLE_REF)
+        try:
+            await tenant.apply(ROLE_REF, rebase_role(wanted, admission, read=read, live=live))
+        except ApiError as error:
+            if not (error.conflict and tries_left):
+                raise
+        else:
+            return
 
 
 async def _shut_out(infra: Access, namespace: str, dpus: Iterable[str]) -> None:
@@ -311,5 +337,6 @@ def _as_json(work: _Work, expires: str) -> Obj:
         },
         "objects": _objects(work),
         "dpuCredential": work.dpus.credential if work.setup else None,
+        "lockedOut": [{"resource": owner, "command": command} for owner, command in work.locked_out.items()],
         "tokensExpire": expires or None,
     }

@@ -8,15 +8,16 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from dpu_operator.hosts.plan.discovery import Host, find_hosts
-from dpu_operator.hosts.plan.impersonation import admitted_hosts
+from dpu_operator.hosts.plan.impersonation import ROLE_REF, admitted_hosts, impersonation_rules
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import labels_of, name_of
+from dpu_operator.model.fields import annotations_of, labels_of, name_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.nodes.overrides import TENANT_NODE_VARIABLE, override_variables
+from dpu_operator.plan.tenant.dpu_role import withdrawn_hosts
 from dpu_shared.errors import UserError
 
 
@@ -40,10 +41,16 @@ class Admission:
     new: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    withdrawn: tuple[str, ...] = ()
+    """The hosts that this or an earlier run has removed, which the operator must not admit again."""
 
 
-def decide(infra: InfraCluster, tenant: TenantCluster, role: Obj | None, consent: Consent) -> Admission:
+def decide(
+    infra: InfraCluster, tenant: TenantCluster, role: Obj | None, consent: Consent, *, of_siblings: Collection[str] = ()
+) -> Admission:
     """Return the hosts to admit. `role` is the DPUs' ClusterRole in the tenant, if it exists.
+
+    The tenant's other resources share that role. `of_siblings` are the hosts of their DPUs.
 
     Raises:
         UserError: `consent` names a node that can't be admitted.
@@ -72,17 +79,36 @@ def decide(infra: InfraCluster, tenant: TenantCluster, role: Obj | None, consent
             hosts.add(name)
         else:
             warnings.append(f"{claim}: a DPU can make that claim itself. {option}")
-    # These stay, because a card may be under repair, or a DPU of another resource may serve them.
-    if idle := sorted(hosts - mapped.keys()):
+    # These stay, because a card may be under repair.
+    if idle := sorted(hosts.difference(mapped, of_siblings)):
         warnings.append(
-            f"The DPUs may act for {listed(idle, 20)}, but no DPU of {infra.owner} is mapped there. "
+            f"The DPUs may act for {listed(idle, 20)}, but no DPU is mapped there. "
             "Remove a host that needs no DPU with --remove-host."
         )
     if unknown := sorted(set(consent.remove) - before - mapped.keys()):
         warnings.append(f"--remove-host has no effect on {listed(unknown, 20)}: not among the admitted hosts.")
+    withdrawn = withdrawn_hosts(role) | set(consent.remove).difference(unknown) | set(consent.shut_out)
     return Admission(
-        tuple(sorted(hosts)), tuple(sorted(hosts - before)), tuple(sorted(before - hosts)), tuple(warnings)
+        hosts=tuple(sorted(hosts)),
+        new=tuple(sorted(hosts - before)),
+        removed=tuple(sorted(before - hosts)),
+        warnings=tuple(warnings),
+        withdrawn=tuple(sorted(withdrawn - hosts)),
     )
+
+
+def rebase_role(wanted: Obj, admission: Admission, *, read: Obj, live: Obj) -> Obj:
+    """Return the role to apply on top of `live`, in which the operator may have admitted hosts since it was `read`.
+
+    Raises:
+        UserError: another run has removed hosts meanwhile, which this one would undo.
+
+    """
+    if annotations_of(live) != annotations_of(read):
+        raise UserError(f"Another administrator or tool has just changed {ROLE_REF}.", "Run this command again.")
+    hosts = {*admitted_hosts(live), *admission.new}.difference(admission.removed, admission.withdrawn)
+    metadata = wanted["metadata"] | {"resourceVersion": live["metadata"]["resourceVersion"]}
+    return wanted | {"metadata": metadata, "rules": impersonation_rules(hosts)}
 
 
 def _is_contradicted(host: Host, tenant: TenantCluster) -> bool:

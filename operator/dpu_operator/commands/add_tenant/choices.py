@@ -4,10 +4,11 @@ import datetime as dt
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from dpu_operator.commands.add_tenant import kubeconfigs
 from dpu_operator.commands.add_tenant.options import SetupOptions
 from dpu_operator.model.clusters import Credential, InfraCluster, Seen, Visibility
 from dpu_operator.model.fields import annotations_of, name_of, text_at
-from dpu_operator.model.kinds import SECRET
+from dpu_operator.model.kinds import SECRET, Obj
 from dpu_operator.model.objects import CREDENTIAL_ANNOTATION, GENERATION_ANNOTATION, RENEWAL_ANNOTATION, Ref
 from dpu_operator.model.prose import listed
 from dpu_operator.model.shell import quoted
@@ -58,6 +59,22 @@ def stored_credential(infra: InfraCluster, name: str) -> Credential:
     secret = infra.live.get(Ref(SECRET, infra.namespace, name))
     seen = Seen(Visibility.PRESENT if secret else Visibility.ABSENT, secret)
     return credentials.read(seen, name=name, namespace=infra.namespace).credential
+
+
+def stored_endpoint(infra: InfraCluster, name: str) -> Obj | None:
+    if not stored_credential(infra, name).usable:
+        return None
+    return kubeconfigs.stored_endpoint(infra.live[Ref(SECRET, infra.namespace, name)])
+
+
+def withhold_from_dpus(resource: Obj | None, name: str) -> dict[str, str]:
+    """Return the annotations that keep the token in the operator's Secret `name` from the DPUs.
+
+    If the live resource names that Secret for the DPUs too, the operator passes its content on until it has seen the
+    changed resource. No order of the two writes prevents that, because they arrive on different watches.
+    """
+    of_dpus = text_at(resource, "spec", "nodeKubeConfigFile") or text_at(resource, "spec", "kubeConfigFile")
+    return {CREDENTIAL_ANNOTATION: bootstrap.CERTIFICATE} if name == of_dpus else {}
 
 
 def choose_token(options: SetupOptions, infra: InfraCluster, name: str) -> TokenChoice:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
-from dpu_operator.commands.add_tenant import revocation
+from dpu_operator.commands.add_tenant import revocation, siblings
 from dpu_operator.commands.add_tenant.admission import Admission, Consent, decide
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.tenant_rbac import rbac_objects
@@ -16,8 +16,10 @@ from dpu_operator.model.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, O
 from dpu_operator.model.objects import DPUS_ACCOUNT, OPERATOR_ACCOUNT
 from dpu_operator.observe.snapshot import OPERATOR, Installed
 from dpu_operator.plan import cluster_identity
+from dpu_operator.plan.field_owners import LEFT_OVER, STATED
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.tenant import node_identity
+from dpu_operator.plan.tenant.dpu_role import withdrawn_hosts
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared.errors import UserError
 
@@ -41,6 +43,8 @@ class Clusters:
     """The ClusterRole of the DPUs' account in the tenant, if it exists already."""
     served_by_others: Mapping[str, str] = field(default_factory=dict)
     """Host → the other resource whose DPU serves it."""
+    siblings: tuple[InfraCluster, ...] = ()
+    """The tenant's other resources, each with its Secrets."""
 
     @property
     def uses_identity(self) -> bool:
@@ -103,7 +107,10 @@ def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: b
     infra, tenant, detection = clusters.infra, clusters.tenant, detect(clusters.tenant)
     uses_identity = clusters.uses_identity
     mapped, unmapped = find_hosts(infra, tenant)
-    admission = decide(infra, tenant, clusters.dpu_role, consent) if uses_identity else Admission()
+    admission = Admission()
+    if uses_identity:
+        of_siblings = siblings.mapped_hosts(clusters.siblings, tenant).union(clusters.served_by_others)
+        admission = decide(infra, tenant, clusters.dpu_role, consent, of_siblings=of_siblings)
     purpose = build_purpose(
         infra.config,
         detection.version,
@@ -117,8 +124,9 @@ def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: b
         purpose = replace(purpose, taints=True)
     denied, denials = revocation.deny_renewals(clusters.dpu_role, consent.shut_out, purpose, infra.now)
     purpose = replace(purpose, shut_out=denied)
-    metadata = {key: value for key, value in stated["metadata"].items() if key in _STATED_METADATA}
-    resource = _object(OVN_KUBE_CONFIG.api_version, OVN_KUBE_CONFIG.kind, metadata, spec=stated["spec"])
+    if admission.withdrawn or withdrawn_hosts(clusters.dpu_role):
+        purpose = replace(purpose, withdrawn=",".join(admission.withdrawn))
+    resource = _object(OVN_KUBE_CONFIG.api_version, OVN_KUBE_CONFIG.kind, _stated_metadata(stated), spec=stated["spec"])
     if clusters.replaced_id:
         resource = cluster_identity.accepting(resource, cluster_identity.tenant_id(tenant))
     shared = (
@@ -134,6 +142,14 @@ def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: b
         in_infra=tuple(_infra_objects(infra.namespace, clusters.installed)),
         resource=resource,
     )
+
+
+def _stated_metadata(stated: Obj) -> Obj:
+    """Leave out what only an exported resource has. The next run would remove it as a field that has left the file."""
+    metadata = {key: value for key, value in stated["metadata"].items() if key in _STATED_METADATA}
+    if annotations := metadata.get("annotations"):
+        metadata["annotations"] = {key: value for key, value in annotations.items() if key not in (STATED, LEFT_OVER)}
+    return metadata
 
 
 def _needs_maintenance(config: Obj | None) -> bool:

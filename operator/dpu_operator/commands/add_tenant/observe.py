@@ -3,17 +3,17 @@
 import dataclasses
 
 from dpu_operator.commands.add_tenant.desired_state import Clusters
+from dpu_operator.commands.add_tenant.siblings import served_hosts
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.model.fields import full_name, name_of
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import CLUSTER_ROLE, OVN_KUBE_CONFIG, SECRET, Obj
 from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
 from dpu_operator.observe import snapshot
 from dpu_operator.observe.once import find
 from dpu_operator.plan import cluster_identity
-from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 
 INFRA_PERMISSIONS = "manage namespaces, role bindings, Secrets and ovnkubeconfigs"
 TENANT_PERMISSIONS = "manage accounts and RBAC"
@@ -32,7 +32,7 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
         found = await snapshot.infra_for_checks(infra, config)
         installed = await snapshot.installed(infra, config)
         live = await existing(infra, [resource])
-        secrets, _ = await infra.list(SECRET, namespace)
+        found = await _with_secrets(infra, found)
     with user_errors(tenant.access, TENANT_PERMISSIONS, which="tenant"):
         seen = await snapshot.tenant_cluster(tenant, namespace=config["spec"]["tenantNamespace"], card_macs=True)
         roles = await existing(tenant, [Ref(CLUSTER_ROLE, None, DPUS_ACCOUNT)])
@@ -40,24 +40,31 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
     accepted = cluster_identity.accepting(found.config, tenant_id) if rebuilt else found.config
     snapshot.require_tenant(seen, dataclasses.replace(found, config=accepted))
     with user_errors(infra.access, INFRA_PERMISSIONS):
-        served = await _served_by_others(infra, found, tenant_id)
-    stored = {Ref(SECRET, namespace, name_of(secret)): secret for secret in secrets}
+        siblings = await _read_siblings(infra, found, tenant_id)
     return Clusters(
-        infra=dataclasses.replace(found, images=installed.images, live={**found.live, **stored}),
+        infra=dataclasses.replace(found, images=installed.images),
         installed=installed,
         tenant=seen,
         resource=live.get(resource),
         dpu_role=next(iter(roles.values()), None),
-        served_by_others=served,
+        served_by_others=served_hosts(siblings),
+        siblings=siblings,
     )
 
 
-async def _served_by_others(cluster: Cluster, infra: InfraCluster, tenant_id: str) -> dict[str, str]:
-    """Return the hosts that the DPUs of other resources serve in this tenant, each with that resource's name."""
-    others = [each for each in infra.others if tenant_id and cluster_identity.recorded_id(each) == tenant_id]
-    owners = {node_env_ref(each["metadata"]["namespace"]): full_name(each) for each in others}
-    found = await existing(cluster, list(owners))
-    return {each.tenant_node: owners[ref] for ref, obj in found.items() for each in assignments(obj).values()}
+async def _read_siblings(cluster: Cluster, infra: InfraCluster, tenant_id: str) -> tuple[InfraCluster, ...]:
+    configs = [each for each in infra.others if tenant_id and cluster_identity.recorded_id(each) == tenant_id]
+    if not configs:
+        return ()
+    shared = await snapshot.cluster_wide(cluster)
+    found = [await snapshot.infra_of_resource(cluster, shared, each, now=infra.now) for each in configs]
+    return tuple([await _with_secrets(cluster, each) for each in found])
+
+
+async def _with_secrets(cluster: Cluster, infra: InfraCluster) -> InfraCluster:
+    secrets, _ = await cluster.list(SECRET, infra.namespace)
+    stored = {Ref(SECRET, infra.namespace, name_of(secret)): secret for secret in secrets}
+    return dataclasses.replace(infra, live={**infra.live, **stored})
 
 
 async def existing(cluster: Cluster, refs: list[Ref]) -> dict[Ref, Obj]:

@@ -82,6 +82,8 @@ class Purpose:
     """Whether the operator may request tokens for both accounts."""
     shut_out: str | None = None
     """The value of `dpu_role.SHUT_OUT`, or None to leave it out."""
+    withdrawn: str | None = None
+    """The value of `dpu_role.WITHDRAWN`, or None to leave it out."""
 
 
 def objects(purpose: Purpose) -> list[Obj]:
@@ -165,8 +167,9 @@ def _pods(purpose: Purpose) -> list[Obj]:
         name = f"dpu-{own}"
         return [_binding(name, namespace, own, account=DPUS_ACCOUNT) for namespace in (purpose.tenant_namespace, None)]
     role, binding = _granted(DPUS_ACCOUNT, None, impersonation_rules(purpose.nodes))
-    if purpose.shut_out is not None:
-        role["metadata"]["annotations"] = {dpu_role.SHUT_OUT: purpose.shut_out}
+    records = {dpu_role.SHUT_OUT: purpose.shut_out, dpu_role.WITHDRAWN: purpose.withdrawn}
+    if annotations := {key: value for key, value in records.items() if value is not None}:
+        role["metadata"]["annotations"] = annotations
     return [*(identity_policy.objects(purpose.tenant_namespace) if purpose.has_policies else ()), role, binding]
 
 

@@ -19,6 +19,7 @@ from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import NODE, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import listed
+from dpu_operator.plan.tenant.dpu_role import withdrawn_hosts
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,11 +67,11 @@ def _taints(seen: Observation, served: Collection[str]) -> Iterator[NeededChange
 
 
 def _admission(role: Obj | None, hosts: set[str]) -> Iterator[NeededChange]:
-    """Let the DPUs act for the hosts. There is no role without node identity."""
+    """Let the DPUs act for the hosts, except withdrawn ones. There is no role without node identity."""
     admitted = set(impersonation.admitted_hosts(role))
-    if role is not None and (new := sorted(hosts - admitted)):
+    if role is not None and (new := sorted(hosts - admitted - withdrawn_hosts(role))):
         unchanged = {"resourceVersion": text_at(role, "metadata", "resourceVersion")}
-        patch = {"metadata": unchanged, "rules": impersonation.impersonation_rules(admitted | hosts)}
+        patch = {"metadata": unchanged, "rules": impersonation.impersonation_rules(admitted.union(new))}
         yield NeededChange(
             impersonation.ROLE_REF, patch, (f"the DPUs may act for {listed(new, len(new))}",), patch=patch
         )

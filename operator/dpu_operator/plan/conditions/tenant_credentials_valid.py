@@ -18,7 +18,7 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import NodeMapping
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import uses_certificates
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import node_user, uses_certificates
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant import dpu_role, token_renewal
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
@@ -116,7 +116,7 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
     for problem in wanted.problems:
         if problem.reason is Reason.KUBECONFIG_UNSUITED:
             return _invalid(problem.reason, problem.message)
-    denied = _check_permissions(infra, wanted.identity.method)
+    denied = _check_withdrawn(infra, tenant) or _check_permissions(infra, wanted.identity.method)
     if denied is not None:
         return denied
     soon = _check_expiry(infra, name, tenant.credential)
@@ -160,6 +160,14 @@ def _rejected(secret: str, allowed: DpuPermissions) -> Condition:
         Reason.UNAUTHORIZED,
         f"The DPUs' credential in {secret} is rejected by the tenant's API server. Put a new kubeconfig into it.",
     )
+
+
+def _check_withdrawn(infra: InfraCluster, tenant: TenantCluster) -> Condition | None:
+    """Return a condition if a DPU may not act for its host because an administrator has decided so."""
+    refused = set(infra.dpu_permissions.refused)
+    withdrawn = dpu_role.withdrawn_hosts(tenant.object(TenantKey.DPU_ROLE))
+    hosts = sorted(host for host in withdrawn if node_user(host) in refused)
+    return _invalid(Reason.MAY_NOT_IMPERSONATE, dpu_role.describe_withdrawal(hosts)) if hosts else None
 
 
 def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition | None:

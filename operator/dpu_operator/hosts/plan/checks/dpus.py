@@ -7,7 +7,7 @@ from dpu_operator.hosts.plan import hand_over, steps
 from dpu_operator.hosts.plan.checks.result import Finding, check, failed, pending, warning
 from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
 from dpu_operator.model.checks import CheckLine
-from dpu_operator.model.clusters import Visibility
+from dpu_operator.model.clusters import TenantKey, Visibility
 from dpu_operator.model.fields import condition, list_at, map_at, text_at
 from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import Ref
@@ -17,7 +17,7 @@ from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.ovnkube.daemonset import SCRIPTS
 from dpu_operator.plan.pods import underlay
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
-from dpu_operator.plan.tenant import node_identity
+from dpu_operator.plan.tenant import dpu_role, node_identity
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared import firmware
 
@@ -103,7 +103,10 @@ def access(host: HostState, dpu: ServingDpu, readiness: Readiness) -> Iterator[F
         # The operator admits the host itself, and the API server takes a moment to notice that.
         admits = host.by_operator and problem.reason is Reason.MAY_NOT_IMPERSONATE
         wait = steps.Wait(f"{host.name} to be admitted", "If this lasts, see TenantCredentialsValid.")
-        yield pending(wait) if admits else failed(problem.message)
+        if admits and host.name in dpu_role.withdrawn_hosts(tenant.object(TenantKey.DPU_ROLE)):
+            yield failed(dpu_role.describe_withdrawal([host.name]))
+        else:
+            yield pending(wait) if admits else failed(problem.message)
     can_preset = bool(hand_over.preset_address(host, dpu))
     if readiness.webhook_denial:
         denied = f"The tenant's node identity webhook does not let ovnkube on {host.name} write {DPU_HOST_ADDR}"

@@ -9,6 +9,7 @@ from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.observe.snapshot import Installed
 from dpu_operator.plan.cluster_identity import ACCEPT_ANNOTATION, tenant_id
+from dpu_operator.plan.field_owners import STATED
 from dpu_shared.errors import UserError
 from tests.unit.operator.worlds import NAMESPACE, healthy
 from tools.lab.stage import config
@@ -61,6 +62,14 @@ def test_exported_resource_is_applied_without_server_fields():
     exported = config(NAMESPACE) | {"status": {}}
     exported["metadata"] |= {"resourceVersion": "7", "uid": "u"}
     assert desired_state.setup(exported, clusters(), Consent()).resource == config(NAMESPACE)
+
+
+def test_exported_record_of_fields_is_not_applied():
+    exported = config(NAMESPACE)
+    exported["metadata"]["annotations"] = {STATED: "[]", "team": "network"}
+    assert desired_state.setup(exported, clusters(), Consent()).resource["metadata"]["annotations"] == {
+        "team": "network"
+    }
 
 
 def test_operators_own_namespace_is_rejected():

@@ -5,8 +5,8 @@ import datetime as dt
 import pytest
 
 from dpu_operator.commands.check.plan.prerequisites import dpu_access
-from dpu_operator.model.clusters import Seen, TenantKey, Visibility
-from dpu_operator.plan.tenant.dpu_role import SHUT_OUT, format_shut_out
+from dpu_operator.model.clusters import DpuPermissions, Seen, TenantKey, Visibility
+from dpu_operator.plan.tenant.dpu_role import SHUT_OUT, WITHDRAWN, format_shut_out
 from tests.unit.operator.certificates import world_with
 from tests.unit.operator.worlds import NOW, healthy
 
@@ -41,3 +41,14 @@ def test_denial_is_ignored_without_node_identity():
     world = healthy()
     world.tenant_object(TenantKey.DPU_ROLE, role({SHUT_OUT: "dpu-host-0=2020-01-01T00:00:00Z"}))
     assert world.condition(VALID).reason == "Valid"
+
+
+@pytest.mark.parametrize(("withdrawn", "remedy"), [("dpu-host-0", "with --admit"), ("dpu-host-1", "tenant-rbac")])
+def test_withdrawn_host_has_its_own_remedy(withdrawn, remedy):
+    world = world_with("certificate")
+    world.tenant_object(TenantKey.DPU_ROLE, role({WITHDRAWN: withdrawn}))
+    assert world.condition(VALID).reason == "Valid"
+    world.infra_changes["dpu_permissions"] = DpuPermissions(
+        impersonate_nodes=False, refused=("system:node:dpu-host-0",)
+    )
+    assert remedy in world.condition(VALID).message

@@ -10,6 +10,7 @@ from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
 from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILURE, MOVED_BY, PROGRESS, SINCE, UNVERIFIED, WARNINGS
+from dpu_operator.plan.tenant.dpu_role import WITHDRAWN
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.unit.operator.commands.hosts.clusters import obj
@@ -383,6 +384,13 @@ async def test_failure_in_the_status_of_0_3_0_moves_to_the_node(world, operator)
 async def test_timeout_of_0_3_0_for_a_host_that_never_started_is_dropped(operator):
     operator.status = {"failures": [{"name": FIRST, "action": "HandOver", "attempt": 1, "message": "Timed out."}]}
     await operator.reaches("HostsMoved", names=[FIRST])
+
+
+async def test_withdrawn_host_waits_for_the_administrator(world, operator):
+    world.tenant.patch_now(impersonation.ROLE_REF, {"metadata": {"annotations": {WITHDRAWN: FIRST}}})
+    operator.hosts = {"names": [FIRST]}
+    await operator.until(lambda: "with --admit" in str(operator.status))
+    assert (operator.admitted(), PROGRESS in world.annotations()) == (set(), False)
 
 
 # Served hosts
