@@ -8,7 +8,7 @@ import re
 import pytest
 
 from dpu_operator.hosts.verify import probe_objects, traffic
-from dpu_operator.hosts.verify.diagnosis import Traffic, traffic_lines
+from dpu_operator.hosts.verify.diagnosis import TrafficResults, traffic_lines
 from tests.ovn.pod import Machine
 from tests.ovn.probe_pods import Probe, name_server
 from tests.ovn.real.network import Router, configure_address, ip
@@ -49,7 +49,11 @@ def verify(switch, tmp_path, usr, monkeypatch):
         for probe in [start(pod) for pod in pods]:
             assert probe.process.wait(60) == 0
             results |= json.loads(probe.status()["containerStatuses"][0]["state"]["terminated"]["message"])
-        return {line.name: line.message for line in traffic_lines(LAYOUT, Traffic(results)) if line.result == "failed"}
+        return {
+            line.name: line.message
+            for line in traffic_lines(LAYOUT, TrafficResults(results))
+            if line.result == "failed"
+        }
 
     with contextlib.ExitStack() as stack:
         for name, address in (("host", HOST), ("worker", WORKER)):

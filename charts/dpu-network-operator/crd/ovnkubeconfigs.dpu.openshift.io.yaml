@@ -229,7 +229,7 @@ spec:
                     default: 1
                     description: >-
                       maxUnavailable is how many hosts of the tenant may be without their DPU at once, from 1 to 1000.
-                      Hosts that are cordoned or not Ready for other reasons also count. The default is 1.
+                      Hosts that are unavailable for any other reason also count. The default is 1.
                   recreatePods:
                     type: string
                     enum: [Enabled, Disabled]
@@ -252,9 +252,9 @@ spec:
                     minimum: 120
                     maximum: 86400
                     description: >-
-                      evictAfterSeconds is how long a host must have had that taint before it also gets the effect
-                      NoExecute, which deletes its pods regardless of PodDisruptionBudgets. From 120 to 86400. If it is
-                      omitted, pods stay on the host.
+                      evictAfterSeconds is how long a DPU must have stopped serving its host's running pods before that
+                      taint also gets the effect NoExecute, which deletes them regardless of PodDisruptionBudgets. From
+                      120 to 86400. If it is omitted, pods stay on the host.
                   maxEvictedHosts:
                     type: integer
                     format: int32
@@ -351,7 +351,8 @@ spec:
                     default: 1
                     description: >-
                       maxUnavailable is how many hosts may be in progress at once after the first, from 1 to 1000. Hosts
-                      that a command moves, or that are drained for their DPUs, also count. The default is 1.
+                      that are unavailable for any other reason also count, but one take-back may exceed the limit. The
+                      default is 1.
                   verification:
                     type: string
                     enum: [Enabled, Disabled]

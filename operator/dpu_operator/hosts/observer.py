@@ -224,7 +224,7 @@ class Observer:
             return dataclasses.replace(tenant, link=watched.link, leases=watched.leases, host_ovnkube_pods=pods)
         if time.monotonic() >= self._leases_due:
             found = await list_leases(self.tenant, self._namespace, health_lease)
-            self._leases = found or HostLeases({}, self.tenant.now())
+            self._leases = found.after(self._leases) if found else HostLeases({}, self.tenant.now())
             self._leases_due = time.monotonic() + MAX_AGE
         leases = unless_disabled(self._leases, tenant.object(TenantKey.DPU_HOST_DAEMON_SET))
         return dataclasses.replace(tenant, leases=leases)

@@ -5,7 +5,8 @@ import enum
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from dpu_operator.model.reasons import Course, Reason
+from dpu_operator.model.course import Course
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.service import DpuService, Evidence, HostService, Service
 
 

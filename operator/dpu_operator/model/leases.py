@@ -2,7 +2,7 @@
 
 import datetime as dt
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from dpu_operator.model.fields import dig, parse_time, text_at
@@ -25,6 +25,14 @@ class HostLeases:
     objects: Mapping[str, Obj] = field(default_factory=dict)
     read_at: dt.datetime | None = None
     """The time on the tenant's API server, or None if the Leases could not be read."""
+    revived: frozenset[str] = frozenset()
+    """The hosts whose Lease has been renewed only once since it expired. That does not show a working DPU, because the
+    host's own ovnkube also renews it whenever it starts (`EnsureLease` in manager.go)."""
+
+    def after(self, earlier: "HostLeases") -> "HostLeases":
+        """Return these Leases with `revived`, given the previous reading."""
+        unchanged = (host for host in earlier.revived if self.end(host) == earlier.end(host))
+        return replace(self, revived=frozenset(filter(self.is_renewed, (*earlier.expired, *unchanged))))
 
     @cached_property
     def expired(self) -> frozenset[str]:

@@ -18,7 +18,7 @@
 | `DpuRetired` | the DPU has rebooted without its agent, in a deletion | `CutOff` | `Lost` | no |
 | `DpuSilent` | the DPU's Node is not Ready, and there is no Lease | `Silent` | `Unknown` | no |
 | `NoDpu` | no DPU is mapped to the host, and there is no Lease | `Silent` | `Unknown` | no |
-| `Unread` | evidence can't be read, or the report of a fault is outdated | `Unknown` | `Unknown` | no |
+| `Unread` | evidence can't be read, or does not yet show that a fault is over | `Unknown` | `Unknown` | no |
 | `NodeOnly` | a command sees the host, but not its DPU | `Unknown` | `Unknown` | yes |
 
 A host that is not Ready, cordoned or tainted starts no pod, whatever the evidence. `plan.health.service` makes the
@@ -191,6 +191,8 @@ class HostService(NamedTuple):
     @property
     def cause(self) -> str:
         """Why it is not available, as a clause."""
+        if self.work is Work.UPDATE and self.starts_pods:
+            return "a rollout is updating its DPU, or is about to"
         if self.work:
             return _WORK_CLAUSES[self.work] + (", which has failed" if self.has_failed else "")
         if not self.is_ready:

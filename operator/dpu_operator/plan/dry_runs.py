@@ -21,7 +21,9 @@ def plan_dry_runs(infra: InfraCluster, hosts: tuple[str, ...] | None) -> DryRuns
     siblings = (other for other in infra.others if tenant and recorded_id(other) == tenant)
     return DryRuns(
         hosts={write: names for write, names in by_write.items() if names},
-        siblings={full_name(other): map_at(other, "spec", "hosts") for other in siblings},
+        siblings={
+            full_name(other): map_at(other, "spec", "hosts") for other in siblings if map_at(other, "spec", "hosts")
+        },
     )
 
 

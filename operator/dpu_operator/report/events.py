@@ -3,10 +3,10 @@
 import datetime as dt
 import hashlib
 
+from dpu_operator.model.course import Course
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import FIELD_MANAGER
 from dpu_operator.model.planned import Condition, NodeNote
-from dpu_operator.model.reasons import Course
 from dpu_operator.plan.conditions.summary import is_failing
 
 NODE_EVENTS_NAMESPACE = "default"

@@ -3,9 +3,10 @@
 import datetime as dt
 from collections.abc import Sequence
 
+from dpu_operator.model.course import Course
 from dpu_operator.model.kinds import Obj, kind_of
 from dpu_operator.model.planned import Condition, Counts, TenantPlan, Truth
-from dpu_operator.model.reasons import Course, Reason
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.summary import TYPES, good_status, standard
 from dpu_shared.safe_text import bounded
 

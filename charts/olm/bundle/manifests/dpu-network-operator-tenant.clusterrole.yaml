@@ -31,6 +31,7 @@ rules:
   - list
   - watch
   - patch
+  - delete
 - apiGroups:
   - apps
   resources:

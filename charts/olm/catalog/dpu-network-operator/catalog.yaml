@@ -181,7 +181,7 @@ properties:
           - urn:alm:descriptor:com.tectonic.ui:podCount
           - urn:alm:descriptor:com.tectonic.ui:advanced
           description: maxUnavailable is how many hosts of the tenant may be without their DPU at once, from 1 to 1000. Hosts
-            that are cordoned or not Ready for other reasons also count. The default is 1.
+            that are unavailable for any other reason also count. The default is 1.
         - path: maintenance.recreatePods
           displayName: Recreate pods that lose their network with a reboot of their host's DPU
           x-descriptors:
@@ -205,9 +205,9 @@ properties:
           x-descriptors:
           - urn:alm:descriptor:com.tectonic.ui:number
           - urn:alm:descriptor:com.tectonic.ui:advanced
-          description: evictAfterSeconds is how long a host must have had that taint before it also gets the effect NoExecute,
-            which deletes its pods regardless of PodDisruptionBudgets. From 120 to 86400. If it is omitted, pods stay on the
-            host.
+          description: evictAfterSeconds is how long a DPU must have stopped serving its host's running pods before that taint
+            also gets the effect NoExecute, which deletes them regardless of PodDisruptionBudgets. From 120 to 86400. If it
+            is omitted, pods stay on the host.
         - path: maintenance.maxEvictedHosts
           displayName: Hosts that may be emptied that way at once
           x-descriptors:
@@ -248,7 +248,7 @@ properties:
           - urn:alm:descriptor:com.tectonic.ui:number
           - urn:alm:descriptor:com.tectonic.ui:advanced
           description: maxUnavailable is how many hosts may be in progress at once after the first, from 1 to 1000. Hosts
-            that a command moves, or that are drained for their DPUs, also count. The default is 1.
+            that are unavailable for any other reason also count, but one take-back may exceed the limit. The default is 1.
         - path: hosts.verification
           displayName: Test each host with real traffic
           x-descriptors:

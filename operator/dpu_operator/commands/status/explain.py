@@ -9,9 +9,10 @@ from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, is_t
 from dpu_operator.commands.status.status import read_tenants
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
+from dpu_operator.model.course import Course
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.prose import listed
-from dpu_operator.model.reasons import Course, known_reason, outlook
+from dpu_operator.model.reasons import known_reason, outlook
 from dpu_operator.model.shell import quoted
 from dpu_shared import console, firmware
 from dpu_shared.errors import UserError

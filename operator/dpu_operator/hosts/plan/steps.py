@@ -19,10 +19,10 @@ from dpu_operator.hosts.plan.host_state import (
 )
 from dpu_operator.hosts.plan.names import HOSTS_REF, NETWORK_REF
 from dpu_operator.hosts.plan.ownership import without_claim
+from dpu_operator.model.course import Course
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL, TAINTED_BY, UNSERVED_TAINT
-from dpu_operator.model.reasons import Course
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, is_held
 from dpu_operator.plan.maintenance.steps import EXCLUDED, REMEDIATION

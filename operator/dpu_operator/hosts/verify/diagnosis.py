@@ -14,7 +14,7 @@ _NEED_THE_WORKER = (Check.CLUSTER_IP, Check.DNS, Check.EXISTING, Check.MTU)
 
 
 @dataclass(frozen=True, slots=True)
-class Traffic:
+class TrafficResults:
     """What the pods have found."""
 
     results: Mapping[str, Obj] = field(default_factory=dict)
@@ -39,7 +39,7 @@ class Flows:
     """Why they could not be counted."""
 
 
-def traffic_lines(layout: Participants, traffic: Traffic) -> Iterator[CheckLine]:
+def traffic_lines(layout: Participants, traffic: TrafficResults) -> Iterator[CheckLine]:
     """Yield a line for each check of traffic, or only one if the pods did not run."""
     if traffic.problem:
         yield CheckLine(
@@ -70,7 +70,7 @@ def traffic_lines(layout: Participants, traffic: Traffic) -> Iterator[CheckLine]
             yield CheckLine(check, CheckResult.FAILED, f"{path}: {result['error']}. {causes}")
 
 
-def _policy_advice(check: Check, result: Obj, traffic: Traffic) -> str:
+def _policy_advice(check: Check, result: Obj, traffic: TrafficResults) -> str:
     suspects = traffic.suspects.get(check)
     if not suspects or "largest" in result:  # no policy drops only large packets
         return ""
@@ -92,7 +92,7 @@ def _paths(layout: Participants) -> dict[Check, str]:
     }
 
 
-def _cause(check: Check, result: Obj, layout: Participants, traffic: Traffic) -> str:
+def _cause(check: Check, result: Obj, layout: Participants, traffic: TrafficResults) -> str:
     restart = f"Delete the ovnkube-node pod of {layout.host}'s DPU, so that it restarts."
     match check:
         case Check.WORKER:

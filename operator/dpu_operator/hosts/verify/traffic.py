@@ -11,7 +11,7 @@ from importlib import resources
 
 from dpu_operator.hosts.verify import policies, probe_objects
 from dpu_operator.hosts.verify.admission import POLL_SECONDS, RejectedError, create
-from dpu_operator.hosts.verify.diagnosis import Traffic
+from dpu_operator.hosts.verify.diagnosis import TrafficResults
 from dpu_operator.hosts.verify.probe_objects import HOST_SERVER, PEER_SERVER, WORKER_SERVER, Participants
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.model.fields import creation_time, dig, list_at, name_of, parse_time, text_at
@@ -57,7 +57,7 @@ def probe_source() -> str:
     return resources.files(__package__).joinpath("probe.py").read_text(encoding="utf-8")
 
 
-async def send(tenant: Cluster, space: str, layout: Participants, *, timeout: float) -> Traffic:
+async def send(tenant: Cluster, space: str, layout: Participants, *, timeout: float) -> TrafficResults:
     """Start the servers, then run the clients, and return their results. The servers keep running.
 
     Args:
@@ -86,7 +86,7 @@ async def send(tenant: Cluster, space: str, layout: Participants, *, timeout: fl
     )
     stuck = {name: await _problem(tenant, pod) for name, pod in servers.items() if not _is_serving(pod)}
     if problem := stuck.get(HOST_SERVER) or stuck.get(WORKER_SERVER):
-        return Traffic(problem=problem)
+        return TrafficResults(problem=problem)
 
     addresses = {name: pod["status"]["podIP"] for name, pod in servers.items() if name not in stuck}
     existing = probe_objects.existing_node_ports((await tenant.list(SERVICE))[0])
@@ -102,10 +102,10 @@ async def send(tenant: Cluster, space: str, layout: Participants, *, timeout: fl
     results: Obj = {}
     for pod in (await _run(tenant, space, wanted, _has_exited, timeout + probe_objects.RETRY_SECONDS)).values():
         if (found := _results(pod)) is None:
-            return Traffic(problem=await _problem(tenant, pod))
+            return TrafficResults(problem=await _problem(tenant, pod))
         results |= found
     failed = [check for check, result in results.items() if "error" in result]
-    return Traffic(
+    return TrafficResults(
         results,
         other_host_problem=stuck.get(PEER_SERVER, ""),
         node_port_problem=rejection,

@@ -70,7 +70,8 @@ class LeasePoller:
         async with self._lock:
             before = _outcome(self._found)
             try:
-                self._found = await self._request() if self._link.link.state is LinkState.UP else HostLeases()
+                found = await self._request() if self._link.link.state is LinkState.UP else HostLeases()
+                self._found = found.after(self._found)
             except ClusterError:
                 self._found = HostLeases()  # an old Lease proves nothing, and the watches report an outage
             self._read_at = _time()
@@ -86,7 +87,7 @@ class LeasePoller:
 
 def _outcome(leases: HostLeases) -> object:
     """Return what a plan depends on. A renewal of a valid Lease does not change it."""
-    return leases.read_at is None, set(leases.objects), leases.expired
+    return leases.read_at is None, set(leases.objects), leases.expired, leases.revived
 
 
 def _time() -> float:

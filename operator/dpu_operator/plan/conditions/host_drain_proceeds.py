@@ -4,10 +4,11 @@ from collections.abc import Iterable
 
 from dpu_operator.model import consent
 from dpu_operator.model.clusters import TenantCluster
+from dpu_operator.model.course import Course
 from dpu_operator.model.health import Fact
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import counted
-from dpu_operator.model.reasons import Course, Reason, known_reason
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.plan.health import drains
 
 TYPE = "HostDrainProceeds"

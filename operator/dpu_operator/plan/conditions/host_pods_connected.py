@@ -1,10 +1,11 @@
 """The condition HostPodsConnected: whether the pods on hosts have a network. It exists only if that can be observed."""
 
 from dpu_operator.model.clusters import Evaluated
+from dpu_operator.model.course import Course
 from dpu_operator.model.health import Health, State, Subject, worst
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
-from dpu_operator.model.reasons import Course, Reason, known_reason
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.plan.health.host_pods import NAMED
 
 TYPE = "HostPodsConnected"

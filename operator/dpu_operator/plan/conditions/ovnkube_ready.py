@@ -4,12 +4,13 @@ import dataclasses
 from collections.abc import Sequence
 
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.course import Course
 from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.model.prose import listed
-from dpu_operator.model.reasons import Course, Reason
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import differs, is_ours

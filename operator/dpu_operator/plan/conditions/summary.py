@@ -5,11 +5,12 @@ import datetime as dt
 from collections.abc import Iterable, Sequence
 
 from dpu_operator.model.clusters import RECONCILING, STALLED, Evaluated
+from dpu_operator.model.course import Course
 from dpu_operator.model.health import Health, State, Subject, worst
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import counted
-from dpu_operator.model.reasons import Course, Reason, known_reason
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.model.service import Service
 from dpu_operator.plan.conditions import host_drain_proceeds, ovnkube_ready
 from dpu_operator.plan.pods import waiting

@@ -5,10 +5,11 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.course import Course
 from dpu_operator.model.fields import dig, full_name, is_ready, name_of, text_at
 from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.reasons import Course, Reason, known_reason
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.maintenance import gate
 from dpu_operator.plan.maintenance.cases import Case, Former, Maintenance

@@ -29,7 +29,7 @@ class Observed(NamedTuple):
     host_ovnkube_ready: bool
 
 
-class Evidence(NamedTuple):
+class Requirement(NamedTuple):
     """One requirement for the facts about some subjects. `what` is a statement without a final period."""
 
     subjects: tuple[Subject, ...]
@@ -40,40 +40,40 @@ class Evidence(NamedTuple):
 
 # Kubernetes limits the age of a Ready condition: it becomes Unknown within a minute of the kubelet's last heartbeat.
 OWN_NETWORK = (
-    Evidence((Subject.NODE,), "the DPU's Node is Ready", lambda seen: is_ready(seen.dpu)),
-    Evidence(
+    Requirement((Subject.NODE,), "the DPU's Node is Ready", lambda seen: is_ready(seen.dpu)),
+    Requirement(
         (Subject.MAPPING,),
         "ConfigMap env-overrides and the tenant's DaemonSets, which name the hosts' label, can be read",
         lambda seen: seen.mapping_inputs_read,
     ),
-    Evidence(
+    Requirement(
         (Subject.CONFIGURATION, Subject.DRAIN, Subject.PODS),
         "an operator renews its Lease, so that the status of the OVNKubeConfig is current",
         lambda seen: seen.operator_active,
     ),
-    Evidence(
+    Requirement(
         (Subject.AGENT,),
         "the agent has reported within the last five minutes",
         lambda seen: is_recent(seen.dpu, seen.now),
         Reason.NOT_REPORTED,
     ),
-    Evidence((Subject.HOST,), "the host's Node is Ready", lambda seen: is_ready(seen.host)),
+    Requirement((Subject.HOST,), "the host's Node is Ready", lambda seen: is_ready(seen.host)),
 )
 """For a DPU that waits for its host's hand-over, and for one whose host was taken back."""
 
 SERVING = (
     *OWN_NETWORK,
-    Evidence(
+    Requirement(
         (Subject.OVNKUBE,),
         "the DPU has a ready pod of DaemonSet ovnkube-node",
         lambda seen: bool(seen.daemon_set) and is_ready(seen.pod),
     ),
-    Evidence(
+    Requirement(
         (Subject.LEASE,),
         "the host's Lease, if it has one, was renewed within its duration",
         lambda seen: seen.lease_renewed,
     ),
-    Evidence(
+    Requirement(
         (Subject.HOST_OVNKUBE,),
         "the host has a ready pod of DaemonSet ovnkube-node-dpu-host",
         lambda seen: seen.host_ovnkube_ready,

@@ -3,11 +3,12 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
+from dpu_operator.model.course import Course
 from dpu_operator.model.fields import condition, is_ready, name_of, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject, state_of, transient
 from dpu_operator.model.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.planned import Condition, Truth
-from dpu_operator.model.reasons import Course, Reason
+from dpu_operator.model.reasons import Reason
 from dpu_operator.model.service import DpuService, Evidence, HostService, Services
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_stall, pool_state

@@ -35,11 +35,7 @@ NO_EXECUTE = "NoExecute"
 RECOVERING = "recovering"
 """The taint's value while its host has a network again."""
 STABLE_FOR = dt.timedelta(minutes=1)
-"""How long a host must have had a network before it is reopened, and no less than its Lease lasts.
-
-That outlasts a pod in a crash loop, and the one renewal that the host's own ovnkube makes whenever it starts
-(`EnsureLease` in ovn-kubernetes' pkg/node/dpulease/manager.go).
-"""
+"""How long a host must have had a network before it is reopened. That outlasts a pod in a crash loop."""
 CONNECTED_FOR = dt.timedelta(seconds=90)
 """No taint is added this long after the operator has connected to the tenant. After an outage of its API server, the
 DPUs need that time to renew their Leases, and their agents to report again."""
@@ -115,7 +111,6 @@ class _Rules:
     ) -> None:
         self._now = infra.now
         self._settings = settings
-        self._leases = tenant.leases
         self._in_use = in_use
         self._delay = None if infra.deleting else settings.evict_after
         self._observes_from = tenant.link.since + CONNECTED_FOR if tenant.link.since else infra.now
@@ -151,8 +146,7 @@ class _Rules:
         if host.record.dpu.has_new_pod:
             return host  # nothing suggests a crash loop, and a rollout is about to close the next host
         since = effects(host.node, self._now)[NO_SCHEDULE] if _is_recovering(host.node) else self._now
-        lease_lasts = self._leases.duration(host.record.host) or STABLE_FOR
-        stable_at = since + max(STABLE_FOR, lease_lasts)
+        stable_at = since + STABLE_FOR
         if self._now >= stable_at:
             return host
         return replace(host, wanted={NO_SCHEDULE: since}, is_recovering=True, due=stable_at)
@@ -262,7 +256,8 @@ def _describe(host: TaintedHost, before: Effects) -> tuple[Reason, str]:
         return Reason.HOST_UNTAINTED, "Its DPU serves it again." if is_served else "Its taint no longer applies."
     if NO_EXECUTE in host.wanted.keys() - before.keys():
         return Reason.HOST_EVICTED, f"Its pods are evicted, because {describe_cause(host)}."
-    return Reason.HOST_TAINTED, f"It gets no new pods, because {describe_cause(host)}."
+    spared = f" Its pods stay, because {host.spared}." if host.spared else ""
+    return Reason.HOST_TAINTED, f"It gets no new pods, because {describe_cause(host)}.{spared}"
 
 
 def describe_cause(host: TaintedHost) -> str:

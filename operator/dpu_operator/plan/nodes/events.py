@@ -3,11 +3,12 @@
 from collections.abc import Mapping
 
 from dpu_operator.model.clusters import Evaluated
+from dpu_operator.model.course import Course
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import NodeNote
-from dpu_operator.model.reasons import Course, Reason
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import MAC_ADDRESS, Assignment, MappedNode, NodeMapping
 
 

@@ -47,7 +47,7 @@ class Selection:
     def of(self, infra: InfraCluster, tenant: TenantCluster, changes: Changes) -> tuple[InfraCluster, TenantCluster]:
         """Reduce a later snapshot to the DPUs that need evaluating. It must have the same nodes in the same order."""
         hosts = {*self._marked, *self._without_dpu, *tenant.host_pods, *_node_names(tenant.starting_pods)}
-        hosts |= tenant.leases.expired
+        hosts |= tenant.leases.expired | tenant.leases.revived
         hosts |= {change.name for change in changes.tenant_nodes}
         dpus = self._busy | {change.name for change in changes.nodes if change.name in self.at_rest}
         dpus |= _node_names(

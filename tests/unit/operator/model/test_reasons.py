@@ -2,7 +2,8 @@
 
 import json
 
-from dpu_operator.model.reasons import Course, Reason, known_reason
+from dpu_operator.model.course import Course
+from dpu_operator.model.reasons import Reason, known_reason
 
 
 def test_reason_is_serialized_as_its_value():

@@ -75,7 +75,12 @@ class DpuPool:
         machine.ovnkube_ready_at = max(machine.ovnkube_ready_at, time + OVNKUBE_START)
         image = self.daemon_set["spec"]["template"]["spec"]["containers"][-1]["image"]
         containers = [{"name": "ovnkube-controller", "image": image}]
-        made = obj(POD, machine.pod_name, self.namespace, spec={"nodeName": machine.dpu, "containers": containers})
+        made = obj(
+            POD,
+            machine.pod_name,
+            self.namespace,
+            spec={"hostNetwork": True, "nodeName": machine.dpu, "containers": containers},
+        )
         labels = {"app": "ovnkube-node", "pod-template-generation": self._revision}
         made["metadata"] |= {"labels": labels, "creationTimestamp": stamp(time)}
         self.infra.put(made | {"status": {}})
@@ -106,7 +111,13 @@ class DpuPool:
         gate = self.gate_on(machine)
         if gate is None:
             if replica_set and is_ready(machine.dpu_node) and not is_cordoned(machine.dpu_node):
-                made = obj(POD, f"{GATE}-{machine.number}", self.namespace, spec={"nodeName": machine.dpu}, status={})
+                made = obj(
+                    POD,
+                    f"{GATE}-{machine.number}",
+                    self.namespace,
+                    spec={"hostNetwork": True, "nodeName": machine.dpu},
+                    status={},
+                )
                 made["metadata"] |= replica_set["spec"]["template"]["metadata"]
                 self.infra.put(made)
         elif machine in self.drains or replica_set is None:

@@ -6,7 +6,7 @@ without its DPU.
 
 import datetime as dt
 
-from dpu_operator.model.fields import annotations_of, condition, labels_of
+from dpu_operator.model.fields import annotations_of, condition, creation_time, labels_of
 from dpu_operator.model.kinds import CONFIG_MAP, LEASE, MACHINE_CONFIG, NODE, POD
 from dpu_shared.node_report import REACHED, NodeReport, State
 from tests.unit.operator.commands.hosts.clusters import obj
@@ -189,7 +189,8 @@ class Machine:
         self._heartbeat = self.site.time
         infra.change(self.dpu_node, status={"nodeInfo": {"bootID": f"boot{self.booted_at}"}})
         self._set_ready(infra, self.dpu_node, "True")
-        if self._set_ready(infra, self.pod, str(self.ovnkube_runs)) and "crash" in self.faults:
+        has_changed = self._set_ready(infra, self.pod, str(self.ovnkube_runs))
+        if has_changed and ("crash" in self.faults or creation_time(self.pod) < stamp(self.booted_at)):
             infra.change(self.pod, status={"containerStatuses": [{"name": "ovnkube-controller", "restartCount": 1}]})
         if self.has_agent and "agent stopped" not in self.faults:
             self._run_agent()

@@ -12,7 +12,7 @@ SETTLED = 180
 CAUSES = {
     "uplink": ("reports a fault",),
     "crash": ("ovnkube is not ready",),
-    "power": ("it is down", "is silent", "no DPU", "does not renew"),
+    "power": ("it is down", "is silent", "no DPU", "does not renew", "not known to serve"),
 }
 """What a status may name as the cause of each fault."""
 

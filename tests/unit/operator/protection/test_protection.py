@@ -134,10 +134,12 @@ async def test_host_stays_cordoned_while_its_card_is_replaced(start):
 async def test_restart_of_a_hosts_ovnkube_does_not_reopen_it(start):
     async with start() as site:
         machine = site.machines[0]
-        machine.fail("power")
-        await site.run(200)
+        events.reboot_dpu(site, machine)
+        await site.run(50)
+        machine.fail("hang")
+        await site.run(300)
         machine.start_host_ovnkube()
-        assert not await site.run(100, until=lambda: not effects(machine.node))
+        assert not await site.run(60, until=lambda: not is_cordoned(machine.node))
 
 
 @pytest.mark.exhaustive
@@ -170,5 +172,5 @@ async def test_drain_waits_for_a_rollout(start):
         machine = next(each for each in site.machines if each.ovnkube_runs and not site.is_restarting(each))
         events.reboot_dpu(site, machine)
         await site.run(60)
-        assert "its DPU is being updated" in site.message("HostDrainProceeds")
+        assert "a rollout is updating its DPU" in site.message("HostDrainProceeds")
         assert await site.run(400, until=lambda: work_on(machine.node))

@@ -7,8 +7,9 @@ from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
 from dpu_operator.commands.status.plan.trouble import Trouble
+from dpu_operator.model.course import Course
 from dpu_operator.model.health import State, Subject
-from dpu_operator.model.reasons import Course, Reason, known_reason, outlook
+from dpu_operator.model.reasons import Reason, known_reason, outlook
 from dpu_operator.plan.conditions.summary import WARNINGS, good_status
 
 Data = Mapping[str, Any]

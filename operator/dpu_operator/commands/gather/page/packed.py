@@ -9,8 +9,8 @@ from typing import Any
 
 from dpu_operator.commands.gather.page.causes import CSS_CLASSES, cause_link, explanation, state_of
 from dpu_operator.commands.status.plan.tenant import in_words
+from dpu_operator.model.course import USUALLY_RESOLVES
 from dpu_operator.model.health import State
-from dpu_operator.model.reasons import USUALLY_RESOLVES
 from dpu_operator.plan.maintenance.gate import GATE
 
 _NAMES = ("\x01", "\x02")

@@ -5,11 +5,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.course import Course
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.health import State
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition
-from dpu_operator.model.reasons import Course, Reason, known_reason
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.plan.conditions import summary
 
 NO_OPERATOR = (

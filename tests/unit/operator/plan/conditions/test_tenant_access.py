@@ -15,8 +15,9 @@ from dpu_operator.model.clusters import (
     TenantLink,
     Visibility,
 )
+from dpu_operator.model.course import Course
 from dpu_operator.model.planned import Condition, Problem, Truth
-from dpu_operator.model.reasons import Course, Reason
+from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import tenant_cluster_api_server_unreachable, tenant_credentials_valid
 from dpu_operator.plan.conditions.tenant_credentials_valid import wake_at, warning_time
 from dpu_operator.plan.ovnkube.namespace_objects import Desired

@@ -560,6 +560,10 @@ class Simulation:
                 # A drain that is queued behind manually cordoned hosts waits until they are uncordoned.
                 for host in list(self.cordoned):
                     self.run_event("administrator", host.replace("host", "dpu"), 0)
+            if iteration == 20:
+                # A host without a DPU stays cordoned, and keeps the others waiting.
+                for dpu in sorted(set(DPUS) - set(self.members)):
+                    self.run_event("pool", dpu, 0)
             for dpu in DPUS:
                 self.run_event("kubelet", dpu, 0)
                 self.run_event("gates", dpu, 0)

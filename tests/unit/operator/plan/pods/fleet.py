@@ -9,6 +9,7 @@ import datetime as dt
 import random
 
 from dpu_operator.model.clusters import TenantKey, Visibility
+from dpu_operator.model.kinds import POD
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.plan.objects import content_hash
@@ -131,7 +132,7 @@ class Fleet:
                 if snapshot != seen or (wake_at and wake_at <= NOW + dt.timedelta(seconds=self.now)):
                     plan = self.world.plan()
                     if plan.steps:
-                        self.world.do(plan.steps)
+                        self._execute(plan.steps)
                         self._template_counted()
                         plan = self.world.plan()
                     wake_at = plan.wake_at
@@ -151,6 +152,13 @@ class Fleet:
         return dpu.ready_since(self.now) is not None and dpu.breaks not in ("host", "lease")
 
     # Simulated controllers
+
+    def _execute(self, steps):
+        self.world.do([step for step in steps if step.ref.kind != POD])
+        deleted = {step.ref.name for step in steps if step.ref.kind == POD}
+        for dpu in self.dpus:
+            if self._pod(dpu)["metadata"]["name"] in deleted:
+                dpu.ends = self.now + TICK
 
     def _hash(self):
         return content_hash(self.world.live(OPERAND)["spec"]["template"])

@@ -313,7 +313,7 @@ def test_command_waits_for_another_hosts_hand_over(world, command):
     command.interrupt_after(2)
     command.confirmed("hand-over", HOSTS[1], code=130)
     world.tenant.writes.clear()
-    assert command.waits("hand-over").endswith("and dpu-host-1 is being handed over.")
+    assert command.waits("hand-over").startswith("Waiting for dpu-host-1 (it is being handed over) to return.")
     assert world.tenant.writes == []
     command.confirmed("hand-over", HOSTS[1], code=0)
     command.hand_over()

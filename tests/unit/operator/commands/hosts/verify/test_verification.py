@@ -10,7 +10,7 @@ import json
 import pytest
 
 from dpu_operator.hosts.verify import probe_objects, traffic
-from dpu_operator.hosts.verify.diagnosis import Flows, Traffic, offload_line, traffic_lines
+from dpu_operator.hosts.verify.diagnosis import Flows, TrafficResults, offload_line, traffic_lines
 from dpu_operator.hosts.verify.probe_objects import Check
 from dpu_operator.kube.client import ApiError, Unreachable
 from dpu_operator.model.kinds import EVENT, NAMESPACE, POD, SERVICE
@@ -87,7 +87,7 @@ def test_probe_suits_the_ovnkube_image():
 
 
 def lines(*failed, **changes):
-    found = Traffic(PASSED | {check: {"error": "timed out"} for check in failed}, **changes)
+    found = TrafficResults(PASSED | {check: {"error": "timed out"} for check in failed}, **changes)
     return {line.name: line for line in traffic_lines(LAYOUT, found)}
 
 
@@ -164,7 +164,7 @@ async def send(api):
 
 
 async def test_results_of_both_clients_are_merged():
-    assert await send(Tenant()) == Traffic(PASSED)
+    assert await send(Tenant()) == TrafficResults(PASSED)
 
 
 async def test_missing_network_quotes_the_event():
