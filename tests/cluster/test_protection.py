@@ -46,6 +46,8 @@ def protected(idle, monkeypatch):
     yield idle
     for host in HOSTS:
         idle.lab.tenant.admin.delete(leases.LEASE, f"ovn-dpu-{host}", NAMESPACE)
+    for dpu in DPUS:
+        faults.set_node_ready(idle.lab.infra.admin, dpu, ready=True)
     health.repair(idle)
     health.clean(idle)
     idle.lab.credentials.install()

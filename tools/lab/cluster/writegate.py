@@ -147,7 +147,8 @@ class WriteGate:
 
     def _counts(self, request: web.Request) -> bool:
         ours = request.headers.get("Authorization") == f"Bearer {self._token}"
-        return ours and request.method in MUTATING and not request.path.startswith(NOT_WRITES)
+        is_stored = "dryRun" not in request.query and not request.path.startswith(NOT_WRITES)
+        return ours and request.method in MUTATING and is_stored
 
     async def _admit(self) -> None:
         if self._allowed is None:
