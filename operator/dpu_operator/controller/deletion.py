@@ -42,6 +42,7 @@ class Deletion:
         infra = await watches.infra_cluster()
         if waits_for := await self._drain_hosts(infra):
             return waits_for
+        watches.withdraw_claim()  # without the loop it would go stale, while the DPUs reboot
 
         if watches.wait_for_responses():
             return _STARTING  # without the tenant's kubeconfig, its hosts would stay cordoned

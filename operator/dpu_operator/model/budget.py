@@ -9,11 +9,16 @@
 
 A take-back may be the only way to repair a host. An update leaves running pods their traffic, and may be the repair of
 the unavailable hosts, so it waits only for those that are about to return.
+
+Hosts whose DPUs have the same fault do not count against each other until work on them begins. So a repair of the whole
+fleet reaches `limit` hosts at a time, and the pods of the others keep what traffic they have.
 """
 
 import itertools
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Self
 
 from dpu_operator.model.prose import listed
@@ -22,7 +27,7 @@ from dpu_operator.model.service import EMPTYING, DpuService, Evidence, HostServi
 _DESCRIBED = 3
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Budget:
     """How many hosts may be unavailable, and those that are, of all resources of the tenant."""
 
@@ -38,12 +43,18 @@ class Budget:
         if work is Work.UPDATE:
             return max(0, self.limit - len(self.expected_back))
         own = self.unavailable.get(host)
-        others = len(self.unavailable) - (own is not None)
-        if others < self.limit:
-            return self.limit - others
         if own is not None and own.is_out_of_service:
             return 1
-        return 1 if work is Work.TAKE_BACK and self._has_spare_slot(others) else 0
+        others = len(self.unavailable) - (own is not None)
+        alike = self._faults[own.fault] - 1 if own is not None and own.fault else 0
+        counted = others - alike
+        if counted < self.limit:
+            return self.limit - counted
+        return 1 if work is Work.TAKE_BACK and self._has_spare_slot(counted) else 0
+
+    @cached_property
+    def _faults(self) -> Counter[Evidence | None]:
+        return Counter(each.fault for each in self.unavailable.values() if not each.is_out_of_service)
 
     def _has_spare_slot(self, others: int) -> bool:
         emptied = [each for each in self.unavailable.values() if each.work in EMPTYING]

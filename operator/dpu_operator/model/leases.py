@@ -10,6 +10,9 @@ from dpu_operator.model.kinds import Obj
 
 PREFIX = "ovn-dpu-"
 """A Lease's name is this prefix and the name of its host."""
+MAYBE_SINCE = (4, 22)
+ALWAYS_SINCE = (4, 23)
+"""The first releases whose ovnkube may have Leases, depending on the update, and is sure to have them."""
 DURATION_LIMIT = 2**31 - 1
 """Seconds of a Lease's duration, which is an int32 in Kubernetes. A Lease with a larger one is ignored."""
 

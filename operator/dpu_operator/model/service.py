@@ -82,7 +82,7 @@ class Evidence(enum.StrEnum):
     RENEWED_LEASE = "RenewedLease", Service.SERVED, Traffic.FLOWING, "only its Lease shows that it is served"
     HOST_OVNKUBE_DOWN = "HostOvnKubeDown", Service.SERVED, Traffic.FLOWING, "its own ovnkube is not ready"
     LEASE_AWAITS_UPDATE = "LeaseAwaitsUpdate", Service.CUT_OFF, Traffic.FLOWING, "{dpu} waits for its ovnkube's update"
-    LEASE_UNUSED = "LeaseUnused", Service.CUT_OFF, Traffic.UNKNOWN, "{dpu} does not renew its Lease yet"
+    LEASE_UNUSED = "LeaseUnused", Service.CUT_OFF, Traffic.UNKNOWN, "{dpu} does not renew its Lease"
     WRONG_CLOCK = "WrongClock", Service.CUT_OFF, Traffic.UNKNOWN, "the clock of {dpu} is too far behind for its Lease"
     TENANT_UNREACHABLE = "TenantUnreachable", Service.CUT_OFF, Traffic.UNKNOWN, "{dpu} can't reach the API server"
     LEASE_EXPIRED = "LeaseExpired", Service.CUT_OFF, Traffic.FROZEN, "{dpu} does not serve it: its Lease has expired"
@@ -145,6 +145,8 @@ class HostService(NamedTuple):
     is_ready: bool = True
     is_cordoned: bool = False
     is_tainted: bool = False
+    is_evicted: bool = False
+    """Whether its taint has the effect `NoExecute`."""
     work: Work | None = None
     has_failed: bool = False
     """Whether its hand-over or take-back has failed."""
@@ -182,7 +184,13 @@ class HostService(NamedTuple):
     def is_out_of_service(self) -> bool:
         """Whether planned work can take nothing more from it."""
         is_emptied = self.work in MOVES or (self.work is Work.DRAIN and self.is_cordoned)
-        return is_emptied or not self.is_ready or self.traffic.has_stopped
+        return is_emptied or self.is_evicted or not self.is_ready or self.traffic is Traffic.LOST
+
+    @property
+    def fault(self) -> Evidence | None:
+        """The evidence, if it shows a fault of the DPU that neither a restart nor a rollout is about to end."""
+        is_temporary = self.dpu.is_provisional or self.evidence is Evidence.LEASE_AWAITS_UPDATE
+        return self.evidence if self.evidence.service is Service.CUT_OFF and not is_temporary else None
 
     @property
     def evidence_clause(self) -> str:
@@ -193,6 +201,8 @@ class HostService(NamedTuple):
         """Why it is not available, as a clause."""
         if self.work is Work.UPDATE and self.starts_pods:
             return "a rollout is updating its DPU, or is about to"
+        if self.work is Work.UPDATE and self.fault:
+            return self.evidence_clause
         if self.work:
             return _WORK_CLAUSES[self.work] + (", which has failed" if self.has_failed else "")
         if not self.is_ready:

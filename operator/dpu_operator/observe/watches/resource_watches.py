@@ -264,7 +264,7 @@ class ResourceWatches:
             identity = plan.facts.get("tenantID") or recorded_id(self.config) or plan.facts.get("tenantServer", "")
             self._controller.claims.update(self._uid, Claimant(self.owner, identity, plan.claim))
         else:
-            self._controller.claims.update(self._uid, None)
+            self.withdraw_claim()
         tenant = self.tenant
         if tenant is None:
             return False
@@ -274,6 +274,10 @@ class ResourceWatches:
         work = plan.host_work or HostWork()
         tenant.drains.want(work.hosts, work.rebooted)
         return await tenant.leases.refresh(plan.wanted_leases)
+
+    def withdraw_claim(self) -> None:
+        """Let the tenant's other resources count this one's hosts as unavailable."""
+        self._controller.claims.update(self._uid, None)
 
     def want_to_report(self, plan: TenantPlan, forbidden: frozenset[str]) -> None:
         """Start observing what only the status needs. This is called after the plan's writes, so as not to delay them.

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import condition, creation_time, dig, is_ready, list_at, name_of, parse_time, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.leases import ALWAYS_SINCE
 from dpu_operator.model.service import DpuService, Evidence, Service
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.host_ovnkube import HostOvnKubes
@@ -15,7 +16,7 @@ from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import rollout, serving, underlay, waiting
 from dpu_operator.plan.reports import is_recent, report_on
-from dpu_operator.plan.tenant.topology import Topology
+from dpu_operator.plan.tenant.topology import Topology, minor_of
 
 _WITHOUT_LEASES = (Topology.CENTRAL.value, Topology.SINGLE_ZONE.value)
 _LIKE_A_RESTART = (Evidence.OVNKUBE_DOWN, Evidence.LEASE_EXPIRED, Evidence.DPU_DOWN)
@@ -52,8 +53,7 @@ class DpuServices:
         self._on_trial = serving.on_trial(daemon_set, infra.pods, current)
         self._outdated = waiting.outdated_pods(daemon_set, infra.pods)
         self._replaces_pods = not rollout.is_held(daemon_set)
-        hosts_release = rollout.running_release(tenant.object(TenantKey.DPU_HOST_DAEMON_SET))
-        self._has_other_release = len({hosts_release, rollout.running_release(daemon_set)} - {""}) > 1
+        self._may_predate_leases = _may_predate_leases(daemon_set, tenant)
 
     def of(self, host: Obj, name: str) -> DpuService:
         """Return the service of the named DPU for a host that depends on it. The name is empty if it has none."""
@@ -133,7 +133,7 @@ class DpuServices:
         return Evidence.LEASE_UNUSED if leases.is_unused(host) else Evidence.LEASE_EXPIRED
 
     def _is_outdated(self, pod: Obj) -> bool:
-        return bool(pod) and (self._has_other_release or name_of(pod) in self._outdated)
+        return bool(pod) and (self._may_predate_leases or name_of(pod) in self._outdated)
 
     def _is_updating(self, node: Obj, pod: Obj, evidence: Evidence) -> bool:
         if is_ready(node) and name_of(pod) in self._on_trial:
@@ -159,6 +159,14 @@ class DpuServices:
         recent = (start for start in starts if start and abs(self._infra.now - start) < period)
         latest = max(recent, default=None)
         return latest + period if latest else None
+
+
+def _may_predate_leases(daemon_set: Obj, tenant: TenantCluster) -> bool:
+    """Return whether the hosts may have got Leases with a release that the DPUs' DaemonSet has not followed."""
+    of_dpus = rollout.running_release(daemon_set)
+    of_hosts = rollout.running_release(tenant.object(TenantKey.DPU_HOST_DAEMON_SET))
+    minor = minor_of(of_dpus)
+    return minor is not None and minor < ALWAYS_SINCE and of_hosts not in ("", of_dpus)
 
 
 def _of_silent_dpu(node: Obj, lease: Evidence | None) -> Evidence:

@@ -5,12 +5,13 @@ from collections.abc import Collection, Iterable, Mapping
 
 from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
-from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, list_at, name_of, parse_time, text_at
+from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, name_of, parse_time, text_at
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.objects import TAINTED_BY, UNSERVED_TAINT
+from dpu_operator.model.objects import TAINTED_BY
 from dpu_operator.model.service import Claim, DpuService, Evidence, HostService, Services, Work
 from dpu_operator.plan.delivery.pool_state import machine_state
 from dpu_operator.plan.health.dpu_service import DpuServices
+from dpu_operator.plan.maintenance import taints
 from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.pods import cordoned_at, drained_since
 from dpu_operator.plan.nodes.host_label import (
@@ -122,12 +123,14 @@ def _work_on(node: Obj) -> Work | None:
 
 
 def _record(node: Obj, dpu: DpuService, now: dt.datetime) -> HostService:
+    effects = taints.effects(node, now)
     record = HostService(
         name_of(node),
         dpu,
         is_ready=is_ready(node),
         is_cordoned=bool(dig(node, "spec", "unschedulable")),
-        is_tainted=any(dig(taint, "key") == UNSERVED_TAINT for taint in list_at(node, "spec", "taints")),
+        is_tainted=bool(effects),
+        is_evicted=taints.NO_EXECUTE in effects,
         work=Work.UPDATE if dpu.is_updating else None,
     )
     work = _work_on(node)

@@ -8,7 +8,7 @@ evidence that has lasted, so the taint's `timeAdded` is when the present evidenc
 | open | none | the host is not served → closed, or failing |
 | closed | `NoSchedule`, without a time | its pods are no longer spared → failing; it has a network → recovering |
 | failing | `NoSchedule` | the delay has passed → evicted; they are spared → closed; it has a network → recovering |
-| evicted | also `NoExecute` | it has a network → recovering; most hosts fail → closed |
+| evicted | also `NoExecute` | it has a network → recovering; most hosts fail, or its traffic flows → closed |
 | recovering | `NoSchedule`, with a value | `STABLE_FOR` has passed → open; the evidence ends → closed, or failing |
 
 The safeguards follow Kubernetes' node lifecycle controller (pkg/controller/nodelifecycle): one eviction at a time, none
@@ -98,11 +98,17 @@ def evaluate(infra: InfraCluster, tenant: TenantCluster, services: Services, own
         if owner == infra.owner:
             hosts.append(rules.decide(node, services[name_of(node)]))
         elif settings.taint_hosts and (record := in_use.get(name_of(node))):
-            if is_tainted_by_hand(node) or owner in others:
+            if is_tainted_by_hand(node) or (owner in others and not _has_changed_hands(infra, record, owner)):
                 foreign.append(node)
-            elif owner or record.service in UNSERVED:  # the taint of a deleted resource is adopted
+            elif owner or record.service in UNSERVED:  # any other taint is adopted
                 hosts.append(rules.decide(node, record))
     return Taints(tuple(rules.with_next_eviction(hosts)), tuple(foreign))
+
+
+def _has_changed_hands(infra: InfraCluster, record: HostService, owner: str) -> bool:
+    """Return whether another resource has tainted a host, as while it had no DPU, that now has only our DPU."""
+    of_owner = infra.claimed_by_others.get(owner)
+    return bool(record.dpu.name) and of_owner is not None and record.host not in of_owner
 
 
 class _Rules:
@@ -156,7 +162,7 @@ class _Rules:
         since = present.get(NO_SCHEDULE, self._now)
         if self._delay is None:
             return replace(host, wanted={NO_SCHEDULE: _NOT_STARTED})
-        if NO_EXECUTE in present and not self._most_fail:
+        if NO_EXECUTE in present and not (self._most_fail or host.record.traffic is Traffic.FLOWING):
             return replace(host, wanted={NO_SCHEDULE: since, NO_EXECUTE: present[NO_EXECUTE]})
         is_connecting = self._now < self._observes_from
         if is_connecting or host.record.service is Service.UNKNOWN:
@@ -176,7 +182,7 @@ class _Rules:
         if self._most_fail:
             return f"{self._unserved} of {self._total} hosts are not served, which is more than half"
         if record.work:
-            return record.cause
+            return _RESTARTING
         return "" if record.is_ready else "its Node is not Ready, which Kubernetes handles itself"
 
     def with_next_eviction(self, hosts: Sequence[TaintedHost]) -> Iterator[TaintedHost]:

@@ -68,6 +68,8 @@ class Rules:
             return
         self._taken.add(machine)
         others = [each for each in self.site.machines if each is not machine and self._is_unavailable(each)]
+        if machine.faults and not machine.starts_pods:  # the repair of a shared fault has to begin somewhere
+            others = [each for each in others if work_on(each.node) or each.faults != machine.faults]
         is_within_limit = len(others) < self.site.limit
         is_only_take_back = all(work_on(each.node) != "TakingBack" for each in others)
         is_the_exception = work == "TakingBack" and (len(others) == self.site.limit or is_only_take_back)

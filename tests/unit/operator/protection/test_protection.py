@@ -174,3 +174,28 @@ async def test_drain_waits_for_a_rollout(start):
         await site.run(60)
         assert "a rollout is updating its DPU" in site.message("HostDrainProceeds")
         assert await site.run(400, until=lambda: work_on(machine.node))
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("fault", ["hang", "clock behind"])
+async def test_fault_of_all_dpus_is_repaired_within_the_limit(start, fault):
+    async with start() as site:
+        for machine in site.machines:
+            machine.fail(fault)
+        await site.run(200)
+        for machine in site.machines:
+            events.reboot_dpu(site, machine)
+        await site.run(50)
+        assert [work_on(each.node) for each in site.machines] == ["Drain", "", "", ""]
+
+
+@pytest.mark.exhaustive
+async def test_hosts_of_a_resource_that_is_being_deleted_count(start):
+    async with start(second=2) as site:
+        site.configure("tenant-2", maintenance={"drainHosts": "Disabled", "taintHosts": "Disabled"})
+        await site.run(20)
+        events.delete_resource(site, site.machines[3])
+        await site.run(120)
+        events.reboot_dpu(site, site.machines[0])
+        await site.run(20)
+        assert "dpu-host-2" in site.message("HostDrainProceeds")

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from dpu_operator.commands.check.plan import next_image
 from dpu_operator.commands.check.plan.prerequisites import dpu_mapping, tenant_line
+from dpu_operator.model import leases
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
 from dpu_operator.model.fields import is_ready, name_of, text_at
@@ -28,8 +29,6 @@ from dpu_operator.plan.tenant.topology import (
 from dpu_operator.plan.tenant.updates import offered
 
 _LAST_CENTRAL = (4, 13)
-_MAY_HAVE_LEASES = (4, 22)
-_HAS_LEASES = (4, 23)
 _LEASE_WARNING = (
     "Warning: in the first release with Leases, a host can't start pods from 40 s after its own update until its DPU "
     "has restarted ovnkube. After the first DPU, those of all waiting hosts are updated at once. Running pods keep "
@@ -171,9 +170,9 @@ def _hosts(infra: InfraCluster, members: Evaluated[Obj], release: str) -> tuple[
 
 
 def _may_add_leases(present: str, release: str) -> bool:
-    """Return whether hosts may get a Lease (ovn-kubernetes 8871cd9ce). Any update of 4.22 can bring that commit."""
-    may_lack_them = (minor_of(present) or (0, 0)) < _HAS_LEASES
-    may_get_them = (minor_of(release) or (0, 0)) >= _MAY_HAVE_LEASES
+    """Return whether hosts may get a Lease for the first time."""
+    may_lack_them = (minor_of(present) or (0, 0)) < leases.ALWAYS_SINCE
+    may_get_them = (minor_of(release) or (0, 0)) >= leases.MAYBE_SINCE
     return may_lack_them and may_get_them and is_newer(release, present)
 
 

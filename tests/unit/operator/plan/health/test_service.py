@@ -24,12 +24,13 @@ STUCK = host(work=Work.TAKE_BACK, is_cordoned=True, has_failed=True)
 OUT_OF_SERVICE = {
     "not Ready": host(is_ready=False),
     "cut off": DEAD,
-    "without ovnkube": host(Evidence.OVNKUBE_DOWN),
+    "evicted": host(Evidence.NODE_ONLY, is_tainted=True, is_evicted=True),
     "drained": host(work=Work.DRAIN, is_cordoned=True),
 }
 MAY_HAVE_TRAFFIC = {
     "cordoned": host(is_cordoned=True),
     "tainted": host(is_tainted=True),
+    "without ovnkube": host(Evidence.OVNKUBE_DOWN),
     "restarting": host(Evidence.OVNKUBE_DOWN, is_provisional=True),
     "being updated": host(work=Work.UPDATE),
     "waiting for an update": host(Evidence.LEASE_AWAITS_UPDATE),
@@ -58,6 +59,13 @@ def test_only_a_host_that_is_out_of_service_needs_no_slot(state):
 def test_one_take_back_may_exceed_the_limit(others, expected):
     assert room(Work.TAKE_BACK, host(), *others) == expected
     assert room(Work.HAND_OVER, host(), *others) == 0
+
+
+@pytest.mark.parametrize("state", MAY_HAVE_TRAFFIC)
+def test_only_hosts_with_the_same_fault_do_not_wait_for_each_other(state):
+    alike = MAY_HAVE_TRAFFIC[state]
+    assert room(Work.DRAIN, alike, alike, alike) == (state == "without ovnkube")
+    assert room(Work.DRAIN, alike, alike._replace(work=Work.DRAIN, is_cordoned=True)) == 0
 
 
 def test_tables_in_the_docstring_and_the_manual_match_the_code():

@@ -10,6 +10,7 @@ from dpu_operator.model.clusters import LinkState, TaintPermission, TenantLink, 
 from dpu_operator.model.fields import list_at
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import TAINTED_BY, UNSERVED_TAINT
+from dpu_operator.model.service import Claim
 from dpu_operator.plan import drained_removal
 from dpu_operator.plan.maintenance import cases, taints
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
@@ -447,6 +448,25 @@ def test_missing_permission_is_reported_before_a_fault():
     site.sim.in_tenant(taint_permission=TaintPermission(), refusals={"host-0": "denied"})
     site.plan = site.sim.plan()
     assert (site.condition().reason, "(denied)" in site.condition().message) == ("TaintRefused", True)
+
+
+@pytest.mark.parametrize(("claimed", "is_adopted"), [((), True), (("host-0",), False)])
+def test_taint_passes_to_the_only_resource_with_a_dpu_for_the_host(claimed, is_adopted):
+    site = Site()
+    other = {"metadata": {"name": "cluster", "namespace": "other", "uid": "other"}, "spec": {"poolName": "other"}}
+    site.sim.in_infra(others=(other,), siblings={"other/cluster": Claim(frozenset(claimed))})
+    site.sim.host(0, taints.patch_body({}, {"NoSchedule": site.sim.infra.now}, "other/cluster"))
+    site.lapsed.add(0)
+    site.run(0)
+    assert (taints.tainted_by(site.sim.hosts["host-0"]) == site.sim.infra.owner) == is_adopted
+
+
+@pytest.mark.parametrize(("release", "expected"), [("4.19.1", CLOSED), ("4.23.1", EVICTED)])
+def test_other_release_excuses_a_lease_only_if_it_may_have_none(release, expected):
+    site = evicting()
+    site.sim.daemon_set(note("release.openshift.io/version", release))
+    site.sim.carry_out(site.sim.plan())
+    assert site.effects() == expected
 
 
 @pytest.mark.parametrize("seed", exhaustive_except(range(10), 0))
