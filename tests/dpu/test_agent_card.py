@@ -138,7 +138,11 @@ def test_failing_second_function_does_not_block_the_port(vm):
 
 @pytest.mark.parametrize(
     ("knob", "value", "exit_code"),
-    [("fail_sets", (-1, errno.EINVAL, OFFLOADS), 1), ("set_ms", 600_000, 2), ("hold_ms", 600_000, 2)],
+    [
+        pytest.param("fail_sets", (-1, errno.EINVAL, OFFLOADS), 1, marks=pytest.mark.long),
+        ("set_ms", 600_000, 2),
+        pytest.param("hold_ms", 600_000, 2, marks=pytest.mark.long),
+    ],
     ids=["fails", "hangs in its mode change", "is silent"],
 )
 def test_early_stage_does_not_wait_for_a_known_unused_function(vm, knob, value, exit_code):
