@@ -121,10 +121,11 @@ class DpuServices:
         # The DPU writes the time of its own clock into the Lease.
         report = report_on(node)
         ahead = dt.timedelta(seconds=(report.clock_offset or 0) if report else 0)
-        if host in leases.revived and not (is_ready(node) and self._is_new(pod)):
+        if host in leases.revived:
             return Evidence.UNREAD
         if host not in leases.expired:
-            return None if ahead > duration / 2 else Evidence.RENEWED_LEASE
+            proves_nothing = ahead > duration / 2 or leases.is_unused(host)
+            return None if proves_nothing else Evidence.RENEWED_LEASE
         if -ahead > duration / 2:
             return Evidence.WRONG_CLOCK
         # The host's ovnkube creates the Lease, even if the DPU's is too old to know of it.

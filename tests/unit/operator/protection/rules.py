@@ -142,8 +142,8 @@ class Rules:
         if not (is_lasting and machine.uses_dpu and machine.has_agent and len(machine.faults) == 1):
             return
         (fault,) = machine.faults
-        if fault in CAUSES and (sentence := message.partition(f"{machine.host} gets")[2].partition(".")[0]):
-            is_true = any(cause in sentence for cause in CAUSES[fault])
-            self._require(is_true, "cause", machine, f"has the fault {fault}, but gets{sentence}")
+        if fault in CAUSES and (reported := message.partition(f"{machine.host} gets")[2].partition(".")[0]):
+            is_true = any(cause in reported for cause in CAUSES[fault])
+            self._require(is_true, "cause", machine, f"has the fault {fault}, but gets{reported}")
         if fault in CAUSES and (machine.dpu_node is None or is_ready(machine.dpu_node)):
             self._require(effects(node), "protection", machine, f"is open despite the fault {fault}")

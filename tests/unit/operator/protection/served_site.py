@@ -198,6 +198,7 @@ class ServedSite:
         if configs and self.operator is None:
             self.operator = _Operator(self, self._monkeypatch)
             await self.operator.start(*configs)
+            await asyncio.sleep(0)  # let its tasks begin, because the next event may stop it
 
     async def stop_operator(self):
         if self.operator:
