@@ -11,6 +11,7 @@ import signal
 import socketserver
 import subprocess
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -18,6 +19,9 @@ from pathlib import Path
 from ovnkube_options import FLAGS
 
 RUN = Path("/var/run")
+PODS = Path("/etc/ovn/pods")
+"""A file for each pod that has connection details. It contains the name of the representor."""
+STARTED = threading.Event()
 
 
 def refuse(message, code=1):
@@ -123,21 +127,59 @@ def start(flags, conf):
     wait("ovn-controller", (RUN / "ovn" / "ovn-controller.pid").exists)
 
 
+def connect_pod(pod, representor):
+    """Add a pod's port, and wait for its flows without a deadline. The files are in ovn-kubernetes' pkg.
+
+    node/base_node_network_controller_dpu.go, addRepPort, does that for finished pods too.
+    """
+
+    def external_id(key):
+        return command_output("ovs-vsctl", "--if-exists", "get", "Interface", representor, f"external_ids:{key}")
+
+    # cni/helper_linux.go, ConfigureOVS. It does not try again.
+    if (holder := external_id("iface-id")) not in ("", pod):
+        print(f"OVS port {representor} was added for iface-id ({holder}), now readding it for ({pod})", flush=True)
+        return
+    ids = (f"external_ids:{key}={pod}" for key in ("iface-id", "sandbox"))
+    command_output(
+        "ovs-vsctl", "--may-exist", "add-port", "br-int", representor, "--", "set", "Interface", representor, *ids
+    )
+    # cni/ovs.go, waitForPodInterface. A port that has been deleted does not end the wait.
+    wait(f"the flows of {pod}", lambda: external_id("ovn-installed") or external_id("iface-id") not in ("", pod))
+    if external_id("iface-id") == pod:
+        print(f"connected {pod}", flush=True)
+    else:
+        command_output("ovs-vsctl", "--if-exists", "del-port", representor)
+
+
 def serve(flags, conf):
-    if address := flags.get("healthz-bind-address") or conf.get("kubernetes", {}).get("healthz-bind-address"):
-        serve_healthz(address)
-    signal.pause()
+    """The ports open before the existing pods are connected (pkg/node/default_node_network_controller.go, Start)."""
+    addresses = {
+        "healthz": flags.get("healthz-bind-address") or conf.get("kubernetes", {}).get("healthz-bind-address"),
+        "metrics": conf.get("metrics", {}).get("bind-address"),
+    }
+    for name, address in addresses.items():
+        if address:
+            threading.Thread(target=listen, args=(name, address), daemon=True).start()
+    seen = set()
+    while True:
+        for pod in sorted(set(PODS.glob("*")) - seen):
+            seen.add(pod)
+            connect_pod(pod.name, pod.read_text())
+        STARTED.set()
+        time.sleep(0.5)
 
 
-def serve_healthz(address):
-    """Serve /healthz, and retry while the port is busy (ovn-kubernetes, pkg/node/healthcheck_node.go)."""
-    print("Starting node proxy healthz server", flush=True)
+def listen(name, address):
+    """Serve HTTP, and retry while the port is busy (ovn-kubernetes, pkg/node/healthcheck_node.go)."""
+    if name == "healthz":
+        print("Starting node proxy healthz server", flush=True)
     host, _, port = address.rpartition(":")
     while True:
         try:
-            _Server((host, int(port)), _Healthz).serve_forever()
+            _Server((host, int(port)), _Handler).serve_forever()
         except OSError as error:
-            print(f"serving healthz on {address} failed: {error}", flush=True)
+            print(f"serving {name} on {address} failed: {error}", flush=True)
             time.sleep(5)
 
 
@@ -146,14 +188,18 @@ class _Server(socketserver.ThreadingTCPServer):
     daemon_threads = True
 
 
-class _Healthz(socketserver.StreamRequestHandler):
+class _Handler(socketserver.StreamRequestHandler):
     def handle(self):
-        healthy = self.rfile.readline().startswith(b"GET /healthz ")
+        path = self.rfile.readline().decode().split()[1]
         while self.rfile.readline().strip():  # unread data would reset the connection
             pass
         now = time.strftime("%Y-%m-%d %H:%M:%S +0000 UTC", time.gmtime())
-        body = f'{{"lastUpdated": "{now}","currentTime": "{now}"}}' if healthy else ""
-        self.wfile.write(f"HTTP/1.1 {'200 OK' if healthy else '404 Not Found'}\r\n\r\n{body}".encode())
+        body = {
+            "/healthz": f'{{"lastUpdated": "{now}","currentTime": "{now}"}}',
+            # cmd/ovnkube/ovnkube.go, runOvnKube.
+            "/metrics": f"ovnkube_node_ready_duration_seconds {1.5 if STARTED.is_set() else 0}\n",
+        }.get(path, "")
+        self.wfile.write(f"HTTP/1.1 {'200 OK' if body else '404 Not Found'}\r\n\r\n{body}".encode())
 
 
 def main(run=serve):

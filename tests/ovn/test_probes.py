@@ -123,27 +123,6 @@ def test_unknown_probe_fails(zone):
     assert zone["nbdb"].run(*command[:-1], "southdb").code == 2
 
 
-def test_probes_fail_if_representor_is_not_renamed(zone):
-    dpu, ovnkube = zone.dpu, zone["ovnkube-controller"]
-    dpu.ovs.check_output("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
-    zone.pod.put("tenant-kubeconfig", "config", "users: []")
-    zone.start("nbdb", "sbdb", "ovn-controller", "ovnkube-controller")
-    dpu.vsctl(
-        "add-port", "br-int", "ovn-k8s-mp0",
-        "--", "set", "Interface", "ovn-k8s-mp0", "external_ids:ovn-orig-mgmt-port-rep-name=pf0vf0",
-    )  # fmt: skip
-
-    def results():
-        return [ovnkube.probe(kind).ok for kind in ("livenessProbe", "readinessProbe")]
-
-    assert results() == [True, True], "the host is down, so neither name exists"
-    dpu.ovs.check_output("ip", "link", "add", "pf0vf0", "type", "veth")
-    assert results() == [False, False]
-    assert "has not renamed pf0vf0" in ovnkube.probe("livenessProbe").output
-    dpu.ovs.check_output("ip", "link", "set", "pf0vf0", "name", "ovn-k8s-mp0")
-    assert results() == [True, True]
-
-
 def start_ovnkube(zone, *, ready):
     zone.dpu.ovs.check_output("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
     zone.pod.put("tenant-kubeconfig", "config", "users: []")
@@ -174,17 +153,10 @@ def test_probes_follow_ovnkube_beside_kube_proxy(zone):
 def test_probes_fail_while_another_program_has_the_port(zone):
     other = other_listener(zone, zone["ovnkube-controller"].env["HEALTHZ_PORT"])
     ovnkube = start_ovnkube(zone, ready=False)
+    eventually(lambda: "another program" in ovnkube.probe().output, on_timeout=ovnkube.output)
     for kind in ("startupProbe", "livenessProbe", "readinessProbe"):
         outcome = ovnkube.probe(kind)
         assert not outcome.ok
         assert "another program has that port" in outcome.output
     other.kill()
     eventually(lambda: ovnkube.probe().ok, on_timeout=ovnkube.output)
-
-
-def test_pod_of_the_previous_version_passes_the_new_probes(zone):
-    """The kubelet updates the scripts in running pods, long before a rollout replaces them."""
-    del zone["ovnkube-controller"].env["HEALTHZ_PORT"]
-    ovnkube = start_ovnkube(zone, ready=True)
-    ovnkube.check_output("rm", "/tmp/program.pid")
-    assert ovnkube.probe("livenessProbe").ok

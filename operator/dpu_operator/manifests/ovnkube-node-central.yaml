@@ -204,7 +204,7 @@ spec:
         # Not the usual 10256, which infra's kube-proxy or ovnkube has. Load balancers check the host, never its DPU.
         - name: HEALTHZ_PORT
           value: "29256"
-        # ovnkube opens that port at the end of its start. Before that it waits up to 300 s for its subnet, and does
+        # ovnkube opens that port near the end of its start. Before that it waits up to 300 s for its subnet, and does
         # not exit on every error. So the startup probe allows more than 300 s, and there is a liveness probe.
         startupProbe:
           exec:

@@ -32,13 +32,14 @@ def manifest(name: str) -> Obj:
 
 @cache
 def _scripts() -> Mapping[str, str]:
-    folder = resources.files("dpu_operator").joinpath("manifests", "scripts")
-    files = sorted((entry for entry in folder.iterdir() if entry.name.endswith(".sh")), key=lambda entry: entry.name)
+    package = resources.files("dpu_operator")
+    entries = (*package.joinpath("manifests", "scripts").iterdir(), *package.joinpath("switch_watcher").iterdir())
+    files = sorted((entry for entry in entries if entry.name.endswith((".sh", ".py"))), key=lambda entry: entry.name)
     return {entry.name: entry.read_text(encoding="utf-8") for entry in files}
 
 
 def scripts() -> dict[str, str]:
-    """The start scripts and probes of the pods, by file name, all of `manifests/scripts`."""
+    """Return the pods' start scripts and probes, and the modules of the switch watcher, by file name."""
     return dict(_scripts())
 
 

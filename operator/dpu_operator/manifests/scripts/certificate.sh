@@ -3,7 +3,6 @@
 # response beside it. ovnkube renews a valid certificate by itself, and exits when it has expired (ovn-kubernetes,
 # pkg/util/kube.go, StartNodeCertificateManager).
 CURRENT_PAIR=${CERT_DIR}/ovnkube-client-current.pem
-LONG_WAIT_SECONDS=${LONG_WAIT_SECONDS:-60}
 
 has_token() {
   [[ ! -e "${BOOTSTRAP_DIR}/anonymous" ]]
@@ -33,17 +32,18 @@ store_pair() (
   sync "${CURRENT_PAIR}" "${CERT_DIR}/.owner" "${CERT_DIR}"
 )
 
+has_certificate_arrived() {
+  if has_token; then exit 0; fi
+  # dpu-agent ignores a request that is no longer touched.
+  touch "${CERT_DIR}/request.csr"
+  is_valid_pair "${CERT_DIR}/issued.crt" "${CERT_DIR}/request.key"
+}
+
 await_certificate() {
   if has_token || is_valid_pair "${CURRENT_PAIR}" "${CURRENT_PAIR}"; then return; fi
   create_request
   log "Waiting for a certificate for ${TENANT_K8S_NODE} from the operator. See: dpu-operator explain ${K8S_NODE}"
-  until is_valid_pair "${CERT_DIR}/issued.crt" "${CERT_DIR}/request.key"; do
-    if has_token || have_inputs_changed; then exit 0; fi
-    # Otherwise the startup probe would kill this container, and the kubelet's back-off would delay the recovery.
-    if ((SECONDS >= LONG_WAIT_SECONDS)); then touch "${WAITING}"; fi
-    touch "${CERT_DIR}/request.csr"
-    sleep "${RETRY_SECONDS}"
-  done
+  await has_certificate_arrived
   store_pair
   rm -f "${CERT_DIR}"/{request.csr,request.key,issued.crt}
   restart_after_wait "The certificate has arrived."

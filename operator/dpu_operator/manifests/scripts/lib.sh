@@ -9,14 +9,17 @@ ETC_OVN=${ETC_OVN:-/etc/ovn}
 POLL_SECONDS=${POLL_SECONDS:-5}
 STOP_SECONDS=${STOP_SECONDS:-20}
 RETRY_SECONDS=${RETRY_SECONDS:-2}
+LONG_WAIT_SECONDS=${LONG_WAIT_SECONDS:-60}
 OVN_CTL=${OVN_CTL:-/usr/share/ovn/scripts/ovn-ctl}
 LOG_PATTERN='PATTERN:console:%D{%Y-%m-%dT%H:%M:%S.###Z}|%05N|%c%T|%p|%m'
 WAITING=${WAITING:-/tmp/waiting-for-tenant-node}
 # shellcheck disable=SC2034 # used by ovnkube.sh and probe.sh
 NO_HEALTHZ=${WAITING%/*}/ovnkube-has-no-healthz
-# The pods of version 0.2.0 set no HEALTHZ_PORT. They get these scripts at once, and run until a rollout replaces them.
-# shellcheck disable=SC2034 # as above
-USUAL_HEALTHZ_PORT=10256
+# shellcheck disable=SC2034 # used by switch.sh and probe.sh
+NOT_READY=${WAITING%/*}/ovnkube-not-ready
+METRICS_PORT=${METRICS_PORT:-29103}
+# The error with which the container exits after NEEDS_RESTART has succeeded, if any.
+FAILURE=${WAITING%/*}/failure
 PID_FILE=${WAITING%/*}/program.pid
 TERMINATION_LOG=${TERMINATION_LOG:-/dev/termination-log}
 USES=(${USES[@]+"${USES[@]}"})
@@ -79,6 +82,16 @@ await_tenant_node() {
   done
 }
 
+# Wait until a command succeeds, for any length of time. Call restart_after_wait afterwards.
+await() {
+  until "$@"; do
+    if have_inputs_changed; then exit 0; fi
+    # Otherwise the startup probe would kill this container, and the kubelet's back-off would delay the recovery.
+    if ((SECONDS >= LONG_WAIT_SECONDS)); then touch "${WAITING}"; fi
+    sleep "${RETRY_SECONDS}"
+  done
+}
+
 # A postStart hook must not wait for a tenant node: while it runs, the kubelet does nothing else for the pod, and older
 # kubelets can't even stop it. So the hook records that it was skipped, and the container later exits to run it again.
 hook_begins() {
@@ -101,12 +114,12 @@ keep_last_output() {
 }
 
 # Run a program until it exits, the pod is stopped, or one of its inputs changes. The kubelet then restarts the
-# container, so a change to one DPU's variables restarts only that DPU's containers. Only a crash gives an exit code
-# other than 0, and a termination message.
+# container, so a change to one DPU's variables restarts only that DPU's containers. Only a crash or a FAILURE gives
+# an exit code other than 0, and a termination message.
 supervise() {
   local program watcher keeper status tries stopping=
   local pipe=${WAITING%/*}/output last=${WAITING%/*}/last-output changed=${WAITING%/*}/inputs-changed
-  rm -f "${pipe}" "${changed}"
+  rm -f "${pipe}" "${changed}" "${FAILURE}"
   mkfifo "${pipe}"
   trap 'stopping=yes' TERM INT
   keep_last_output "${last}" <"${pipe}" &
@@ -145,6 +158,10 @@ supervise() {
     kill -0 "${keeper}" 2>/dev/null || break
     sleep 0.05
   done
+  if [[ -s "${FAILURE}" ]]; then
+    cat "${FAILURE}" >"${TERMINATION_LOG}" || true
+    exit 1
+  fi
   if [[ -e "${changed}" ]] || [[ -n "${stopping}" && "${status}" == 143 ]]; then exit 0; fi
   if ((status)); then cat "${last}" >"${TERMINATION_LOG}" || true; fi
   exit "${status}"

@@ -201,7 +201,7 @@ if [[ -d "${SYS_NET}/br-ex1" ]]; then args+=(--exgw-interface br-ex1); fi
 
 # An argument, because it overrides the tenant's ovnkube.conf and belongs to this pod, like the probes' port. The first
 # central releases of ovnkube have no such port. The probes then use other checks.
-healthz="healthz-bind-address=127.0.0.1:${HEALTHZ_PORT:-${USUAL_HEALTHZ_PORT}}"
+healthz="healthz-bind-address=127.0.0.1:${HEALTHZ_PORT}"
 if accepts "${healthz}"; then
   args+=("--${healthz}")
   rm -f "${NO_HEALTHZ}"

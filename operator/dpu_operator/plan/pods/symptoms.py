@@ -97,6 +97,16 @@ NO_SUBNET = _manager(
 )
 
 SYMPTOMS = (
+    _failure(
+        r"Changes to the switch have restarted ovnkube",
+        "ovnkube has to restart again and again",
+        "Unless {node} has rebooted that often, find and stop the program that makes this change on the DPU",
+    ),
+    _failure(
+        r"image has no python3",
+        "the pod's scripts can't run in this image",
+        "Set spec.ovnKubeImage to an image with Python 3.6 or later, or remove that field",
+    ),
     # Before NO_MGMT_PORT, whose pattern matches this line too.
     _failure(
         r"management port resource not allocated for network",

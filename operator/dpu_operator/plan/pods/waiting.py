@@ -388,9 +388,11 @@ def _describe_unready(containers: list[Obj], tenant_node: Obj | None) -> Problem
     which = listed(names) or "its pod"
     what = f"{which} {'are' if len(names) > 1 else 'is'} not ready yet"
     annotations = map_at(tenant_node, "metadata", "annotations")
+    remedy = "See `oc describe pod` and the containers' logs"
     if tenant_node is not None and any(name in _OVNKUBE for name in names):
+        remedy += ". ovnkube starts only when its host is on and has virtual functions"
         if _ENCAP_IPS not in annotations:
             what += ", and ovnkube has not published its tunnel address yet"
         elif _GATEWAY not in annotations:
             what += ", and ovnkube has not set up its gateway yet"
-    return Problem(Reason.SOME_PODS_NOT_READY, what, "See `oc describe pod` and the containers' logs")
+    return Problem(Reason.SOME_PODS_NOT_READY, what, remedy)

@@ -4,6 +4,7 @@ import os
 import signal
 import socketserver
 import subprocess
+import sys
 import threading
 import time
 from contextlib import suppress
@@ -72,6 +73,7 @@ class Box:
         for name in PROGRAMS.split():
             (self.stubs / name).write_text(RECORDER, encoding="utf-8")
             (self.stubs / name).chmod(0o755)
+        (self.stubs / "python3").symlink_to(Path(sys.executable).resolve())
         self.kubeconfig = folder / "kubeconfig"
         self.kubeconfig.write_text("one", encoding="utf-8")
         self.command, self.env = self._command_and_env(plan, container) if plan else ([], {})
@@ -112,6 +114,7 @@ class Box:
         return {
             "K8S_NODE": "dpu-0",
             "STOP_SECONDS": "0.3",
+            "METRICS_PORT": "1",
             **self.env,
             "PATH": f"{self.stubs}:{os.environ['PATH']}",
             "STUBS": str(self.stubs),
@@ -202,7 +205,7 @@ def test_scripts_match_what_the_containers_use():
             commands += [container[p]["exec"]["command"] for p in container if p.endswith("Probe")]
             commands += [hook["exec"]["command"] for hook in container.get("lifecycle", {}).values()]
             named |= {Path(command[1]).name for command in commands}
-    assert named == set(scripts())
+    assert named == {name for name in scripts() if name.endswith(".sh")}
 
 
 def test_4_20_starts_in_dpu_mode_as_the_tenant_node(interconnect):
@@ -314,6 +317,14 @@ def test_without_either_tool_it_logs_why_and_exits(interconnect):
     assert (code, "has nf_tables" in out) == (1, True)
 
 
+def test_ovnkube_does_not_start_without_the_watcher(interconnect):
+    (interconnect.scripts / "plan.py").unlink()
+    code, out = interconnect.run()
+    assert code == 1
+    assert "No module named" in out
+    assert not interconnect.calls("ovnkube")
+
+
 def test_without_a_tenant_node_it_waits_and_logs_why(interconnect):
     (interconnect.env_dir / "dpu-0").unlink()
     process = interconnect.start()
@@ -364,6 +375,7 @@ def test_changed_input_restarts_ovnkube(interconnect, change):
 
 
 def test_change_during_startup_is_not_missed(interconnect):
+    interconnect.env["RETRY_SECONDS"] = "60"  # otherwise the wait for a slow watcher would notice the change first
     # Delay the first poll, which would stop a slow ovnkube before it has recorded its arguments.
     sleep = interconnect.stubs / "sleep"
     sleep.write_text('#!/bin/bash\nuntil grep -q lingers "$CALLS"; do /bin/sleep 0.02; done\nexec /bin/sleep "$@"\n')
@@ -716,7 +728,6 @@ def test_ovnkube_probes_reject_another_listener(tmp_path, server, probe, *, has_
     _, port = server
     box = Box(tmp_path)
     box.env |= {"HEALTHZ_PORT": str(port), "METRICS_PORT": str(port)}
-    box.fake("ovs-vsctl", "br-int\n")
     if not has_healthz:
         (box.folder / "ovnkube-has-no-healthz").touch()
     if started:
@@ -747,9 +758,8 @@ def test_probes_fall_back_without_a_health_port(tmp_path, server):
     box.env |= {"HEALTHZ_PORT": "1", "METRICS_PORT": str(port)}
     box.supervises(os.getpid())
     assert box.run(*box.script("probe.sh", "ovnkube-alive"))[0] == 0
-    box.fake("ovs-vsctl", "br-ex\n")
-    assert box.run(*box.script("probe.sh", "ovnkube-ready"))[0] != 0
-    box.fake("ovs-vsctl", "br-int\n")
+    assert box.run(*box.script("probe.sh", "ovnkube-ready")) == (1, "ovnkube has not finished starting.\n")
+    (box.folder / "ovnkube-not-ready").unlink()
     assert box.run(*box.script("probe.sh", "ovnkube-ready"))[0] == 0
     box.env["METRICS_PORT"] = "1"
     assert box.run(*box.script("probe.sh", "ovnkube-alive"))[0] != 0

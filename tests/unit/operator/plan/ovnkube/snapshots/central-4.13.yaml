@@ -340,7 +340,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.13.42
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: f95254e3937cf9bdf1bdac7464ed58ce
+    dpu.openshift.io/content-hash: 100535745339aae55ad1021dc32240f1
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -370,7 +370,7 @@ spec:
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: 0876ff1b935554fbcd54fbf5bc29cc78
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: 79951a5ce89830404f28387d0e41d6bc
+        dpu.openshift.io/hash-scripts: fd463c46c0905e5b306d0f88470cd898
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false

@@ -351,7 +351,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.20.3
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: dd5bfadae7b392bb797534aeef00d060
+    dpu.openshift.io/content-hash: 9b1f982806572bb35b35dc1ff9f72910
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -380,7 +380,7 @@ spec:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: 'false'
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: 6d680f636ad5c18373299938c1c3fb88
-        dpu.openshift.io/hash-scripts: 79951a5ce89830404f28387d0e41d6bc
+        dpu.openshift.io/hash-scripts: fd463c46c0905e5b306d0f88470cd898
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false

@@ -349,7 +349,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.14.9
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: fd5c775b66270808bbc64dc9892268ab
+    dpu.openshift.io/content-hash: b883c8db529f2568b50386bbca36db62
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -379,7 +379,7 @@ spec:
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: bb4cf8f037a75c641744c4da779876ee
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: 79951a5ce89830404f28387d0e41d6bc
+        dpu.openshift.io/hash-scripts: fd463c46c0905e5b306d0f88470cd898
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
