@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 import pytest
 
 from dpu_operator.model.objects import MANAGED_BY_LABEL, OWNER_ANNOTATION
+from dpu_operator.plan.diff import is_ours
+from dpu_operator.plan.ovnkube.script_map import scripts_name
 from tests.cluster import health
 from tests.cluster.spaces import machine_config, operating, resource, settled, spaces
 from tools.lab.cluster import audit
@@ -66,7 +68,7 @@ CASES = (
     _config_map("renamed-copy", "tenant-cluster-ca.crt", SYNCED),
     _config_map("label-only", "ovnkube-config", SYNCED, labels=OURS),
     _config_map("another-owner", "ovnkube-config", SYNCED, labels=OURS, owner="elsewhere/cluster"),
-    _config_map("scripts", "ovnkube-node-scripts", READY),
+    _config_map("scripts", scripts_name(), READY),
     Foreign("foreign-account", "v1/ServiceAccount", "ovn-kubernetes-node", READY),
     Foreign("foreign-binding", _BINDING, "ovn-kubernetes-node-privileged", READY, {"roleRef": _ROLE}),
     Foreign(
@@ -155,7 +157,7 @@ def _assert_kept_and_reported(scenario, foreign):
     admin.delete(foreign.kind, foreign.name, foreign.place)
     stage.wait(lambda: settled(stage, foreign.space), f"{foreign.space} to proceed")
     after = _get(stage, foreign)
-    assert after["metadata"]["annotations"][OWNER_ANNOTATION] == f"{foreign.space}/cluster"
+    assert is_ours(after, f"{foreign.space}/cluster")
     assert after["metadata"]["uid"] != before["metadata"]["uid"]
     assert "theirs" not in str(after)
 

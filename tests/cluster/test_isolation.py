@@ -9,6 +9,7 @@ import pytest
 from dpu_operator.kube import budget
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.plan.ovnkube.namespace_objects import possible_objects
+from dpu_operator.plan.ovnkube.script_map import scripts_name
 from dpu_shared.node_report import HOST_DRAINED
 from tests.cluster import health, spaces
 from tools import yamlfiles
@@ -72,7 +73,17 @@ def test_token_changes_only_the_kubeconfig_in_other_secrets(token):
 def test_policy_names_every_object_of_the_plan():
     policy = yamlfiles.everything(CHARTS / "policies/admission.yaml")[0]
     (names,) = [each["expression"] for each in policy["spec"]["variables"] if each["name"] == "names"]
-    assert [ref for ref in possible_objects(SPACE) if f"'{ref.name}'" not in names] == []
+    assert [ref.name for ref in possible_objects(SPACE) if f"'{ref.name}'" not in names] == [scripts_name()]
+
+
+def test_token_writes_scripts_only_under_a_hash(token):
+    def create(name):
+        path = f"/api/v1/namespaces/{SPACE}/configmaps"
+        token.request("POST", path, {"metadata": {"name": name}}, query="dryRun=All")
+
+    create("ovnkube-node-scripts-0123456789")
+    with denied("its own names"):
+        create("ovnkube-node-scripts-other")
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from dpu_operator.model.objects import OWNER_ANNOTATION
+from dpu_operator.plan.diff import is_ours
 from tests.cluster import health
 from tests.cluster.spaces import machine_config, operating, resource, settled, spaces, statuses, writes_since
 from tools.lab.cluster import audit
@@ -120,7 +120,7 @@ def _second_waits_and_takes_over(stage, first, second, message):
     made = [admin.get(health.MACHINE_CONFIG, machine_config(pool))]
     made += [admin.get(kind, each, other_space) for kind, each in health.created_objects(stage, other_space)]
     assert len(made) == 10
-    assert {each["metadata"]["annotations"][OWNER_ANNOTATION] for each in made} == {owner}
+    assert {is_ours(each, owner) for each in made} == {True}
     if space != other_space:
         stage.wait(
             lambda: not health.created_objects(stage, space),

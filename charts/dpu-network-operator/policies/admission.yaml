@@ -74,6 +74,8 @@ spec:
     expression: >-
       !(variables.resource in variables.names) || variables.new.metadata.name in variables.names[variables.resource] ||
       (variables.resource == 'secrets' && variables.new.metadata.name.matches('^ovnkube-node-bootstrap-[0-9]+$')) ||
+      (variables.resource == 'configmaps' &&
+       variables.new.metadata.name.matches('^ovnkube-node-scripts-[0-9a-f]{10}$')) ||
       variables.renewsToken
   - message: The operator may write only its own MachineConfigs, for custom pools.
     expression: >-

@@ -18,6 +18,8 @@ _DEPENDENT_KINDS = (DAEMON_SET, MACHINE_CONFIG, DISRUPTION_BUDGET, REPLICA_SET, 
 """Kinds that depend on the other objects. They are written last, and skipped if an earlier write failed."""
 _OWNER_REFERENCE_DENIED = "cannot set an ownerRef on a resource you can't delete"
 """From the admission plugin OwnerReferencesPermissionEnforcement. No other field distinguishes it from another 403."""
+_NAME_DENIED = "The operator may write only objects with its own names"
+"""From the chart's policies/admission.yaml. Only the policy of another release rejects one of our names."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -36,6 +38,12 @@ class FailedStep:
                     f"{self.step.ref} could not be written (HTTP 403 Forbidden), because restoring its owner reference "
                     "requires permission to delete it. Update ClusterRole dpu-network-operator-tenant: upgrade it with "
                     "Helm or OLM, or apply rbac/tenant-role.yaml from the chart of the operator's version."
+                )
+            if _NAME_DENIED in self.error.message:
+                return (
+                    f"ValidatingAdmissionPolicy dpu-network-operator is from another release, and rejects "
+                    f"{self.step.ref}. The DPUs keep their pods. Apply policies/admission.yaml from the chart of the "
+                    "operator's version."
                 )
             is_secret = self.step.ref.kind == SECRET
             why = f"HTTP {self.error.status} {self.error.reason}" + ("" if is_secret else f": {self.error.message}")

@@ -9,7 +9,13 @@ FIELD_MANAGER = "dpu-network-operator"
 """The field manager of every server-side apply, and the value of the managed-by label."""
 MANAGED_BY_LABEL = "app.kubernetes.io/managed-by"
 OWNER_ANNOTATION = "dpu.openshift.io/owner"
-"""On every object that the operator writes: `<namespace>/<name>` of its OVNKubeConfig."""
+"""On the objects that the operator writes: `<namespace>/<name>` of their OVNKubeConfig."""
+SCRIPTS_OWNER_ANNOTATION = "dpu.openshift.io/scripts-owner"
+"""Replaces OWNER_ANNOTATION on the scripts' ConfigMap, whose name 0.4.0 does not know.
+
+After a rollback, that release would delete it while pods mount it. If its admission policy denied the deletion, it
+would never update the DaemonSet.
+"""
 HASH_ANNOTATION = "dpu.openshift.io/content-hash"
 """On every object that the operator writes: a hash of the applied content, to detect removed fields."""
 TENANT_NODE_ANNOTATION = "dpu.openshift.io/tenant-node"

@@ -40,7 +40,7 @@ from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube import node_certificates
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_one, copy_ref, required
-from dpu_operator.plan.pods import pace, waiting
+from dpu_operator.plan.pods import pace, superseded, waiting
 from dpu_operator.plan.reports import REPORT_CHECK_AGE
 from dpu_operator.plan.tenant import token_renewal
 from dpu_operator.plan.tenant.topology import Detection, Topology
@@ -92,7 +92,7 @@ def with_layout(
     desired = {ref_of(obj): obj for obj in (*wanted.objects, *host_drains.gates(infra, members))}
     if delivery is not None:
         desired[ref_of(delivery)] = delivery
-    keep = wanted.keep | gate.kept(infra) | {by_kind.ref_of(infra)}
+    keep = wanted.keep | superseded.kept(infra, desired) | gate.kept(infra) | {by_kind.ref_of(infra)}
     copies = _copies(infra, detection, desired)
     steps, foreign = _steps(infra, desired, keep=keep, sources=_sources(tenant, copies))
     situation = Situation(

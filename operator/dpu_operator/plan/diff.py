@@ -9,7 +9,13 @@ from typing import Any
 
 from dpu_operator.model.fields import map_at
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.objects import FIELD_MANAGER, HASH_ANNOTATION, MANAGED_BY_LABEL, OWNER_ANNOTATION
+from dpu_operator.model.objects import (
+    FIELD_MANAGER,
+    HASH_ANNOTATION,
+    MANAGED_BY_LABEL,
+    OWNER_ANNOTATION,
+    SCRIPTS_OWNER_ANNOTATION,
+)
 
 _EXACT = ("data", "binaryData")
 
@@ -62,7 +68,9 @@ def retyped(desired: Obj, live: Obj) -> bool:
 def is_ours(live: Obj, owner: str) -> bool:
     """Return whether we created the object for this OVNKubeConfig. The label alone is too easily copied."""
     labels = map_at(live, "metadata", "labels")
-    return labels.get(MANAGED_BY_LABEL) == FIELD_MANAGER and _annotations(live).get(OWNER_ANNOTATION) == owner
+    annotations = _annotations(live)
+    named = annotations.get(OWNER_ANNOTATION) or annotations.get(SCRIPTS_OWNER_ANNOTATION)
+    return labels.get(MANAGED_BY_LABEL) == FIELD_MANAGER and named == owner
 
 
 def _annotations(obj: Obj) -> Obj:

@@ -18,6 +18,7 @@ from dpu_operator.commands.render import folder, render
 from dpu_operator.controller.metrics_server import Settings
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import TenantPlan
+from dpu_operator.plan.ovnkube.script_map import scripts_name
 from dpu_shared.errors import UserError
 from tests import libyaml as yaml
 from tests.unit.operator.commands.render.test_folder import file, inspected
@@ -68,7 +69,7 @@ EVERYTHING = [
     "ConfigMap/ovnkube-config",
     "ConfigMap/tenant-cluster-ca.crt",
     "ConfigMap/ovnkube-config-dpu",
-    "ConfigMap/ovnkube-node-scripts",
+    f"ConfigMap/{scripts_name()}",
     "ConfigMap/ovnkube-node-env",
     "Secret/ovnkube-node-bootstrap",
     "DaemonSet/ovnkube-node",

@@ -1,4 +1,4 @@
-"""Renders the DPUs' DaemonSet `ovnkube-node` for each topology, and the ConfigMaps that its pods mount.
+"""Renders the DPUs' DaemonSet `ovnkube-node` for each topology, and the ConfigMap with its settings.
 
 The manifests have the containers and mounts that the cluster-network-operator gives to ovnkube-node, except those for
 the CNI plugin, which a DPU does not run. This module fills in what differs between tenants.
@@ -10,9 +10,10 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import DPU_LABEL
-from dpu_operator.plan.objects import manifest, meta, scripts, stamp
+from dpu_operator.plan.objects import manifest, meta, stamp
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT, current_ref
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, ImageChoice
+from dpu_operator.plan.ovnkube.script_map import SCRIPTS, scripts_name
 from dpu_operator.plan.ovnkube.service_account import SERVICE_ACCOUNT_NAME
 from dpu_operator.plan.ovnkube.settings import DpuSettings, is_pod_value
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
@@ -21,7 +22,6 @@ from dpu_shared.errors import UserError
 
 DPU_CONF = "ovnkube-config-dpu"
 """ConfigMap with the DPUs' own ovnkube.conf."""
-SCRIPTS = "ovnkube-node-scripts"
 HASH_PREFIX = "dpu.openshift.io/hash-"
 """The pod template has one hash annotation per input, so changing an input rolls the pods."""
 NB_PORT, SB_PORT = 9641, 9642
@@ -37,16 +37,8 @@ _OPERATORS = (*_OPERATORS_WITH_VALUES, "Exists", "DoesNotExist")
 
 
 def dpu_conf_map(infra: InfraCluster, settings: DpuSettings) -> Obj:
-    return stamp(_config_map(infra, DPU_CONF, {"ovnkube.conf": settings.conf}))
-
-
-def scripts_map(infra: InfraCluster) -> Obj:
-    """Render the ConfigMap with the start scripts and probes."""
-    return stamp(_config_map(infra, SCRIPTS, scripts()))
-
-
-def _config_map(infra: InfraCluster, name: str, data: dict[str, str]) -> Obj:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta(infra, name), "data": data}
+    data = {"ovnkube.conf": settings.conf}
+    return stamp({"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta(infra, DPU_CONF), "data": data})
 
 
 def daemon_set(
@@ -99,6 +91,8 @@ def daemon_set(
     for volume in pod["volumes"]:
         if dig(volume, "secret", "secretName") == BOOTSTRAP:
             volume["secret"]["secretName"] = current_ref(infra).name
+        if dig(volume, "configMap", "name") == SCRIPTS:
+            volume["configMap"]["name"] = scripts_name()
     return stamp(result)
 
 

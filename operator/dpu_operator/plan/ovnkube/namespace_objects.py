@@ -17,12 +17,12 @@ from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import (
     bootstrap_ref,
     bootstrap_secret,
     current_ref,
-    existing_refs,
     kubeconfig_name,
     uses_certificates,
 )
-from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, SCRIPTS, daemon_set, db_addresses, dpu_conf_map, scripts_map
+from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, daemon_set, db_addresses, dpu_conf_map
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
+from dpu_operator.plan.ovnkube.script_map import scripts_map, scripts_name
 from dpu_operator.plan.ovnkube.service_account import (
     ROLE_BINDING_NAME,
     SERVICE_ACCOUNT_NAME,
@@ -65,7 +65,7 @@ def possible_objects(namespace: str) -> frozenset[Ref]:
         Ref(SERVICE_ACCOUNT, namespace, SERVICE_ACCOUNT_NAME),
         Ref(ROLE_BINDING, namespace, ROLE_BINDING_NAME),
         Ref(CONFIG_MAP, namespace, DPU_CONF),
-        Ref(CONFIG_MAP, namespace, SCRIPTS),
+        Ref(CONFIG_MAP, namespace, scripts_name()),
         node_env_ref(namespace),
         bootstrap_ref(namespace),
         daemon_set_ref(namespace),
@@ -96,12 +96,12 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
     """
     if detection.topology is None or detection.problem:
         return Desired(
-            keep=possible_objects(infra.namespace) | existing_refs(infra),
+            keep=possible_objects(infra.namespace),
             problems=(detection.problem,) if detection.problem else (),
         )
     topology = detection.topology
     copies, problems = copy_objects(infra, tenant, topology)
-    keep = {*kept_copies(infra.namespace, tenant, topology), *(existing_refs(infra) - {current_ref(infra)})}
+    keep = set(kept_copies(infra.namespace, tenant, topology))
     objects = [service_account(infra), role_binding(infra), *copies]
 
     # If the old image keeps running because there is no new one, it needs the settings of its own release.
@@ -260,7 +260,7 @@ def _inputs(topology: Topology) -> dict[str, tuple[str, str]]:
     """
     inputs = {
         "conf": ("ConfigMap", DPU_CONF),
-        "scripts": ("ConfigMap", SCRIPTS),
+        "scripts": ("ConfigMap", scripts_name()),
         "tenant-ca": ("ConfigMap", "tenant-cluster-ca.crt"),
     }
     if topology is not Topology.INTERCONNECT:

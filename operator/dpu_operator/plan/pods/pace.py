@@ -24,7 +24,7 @@ from dpu_operator.model.planned import Delete, Problem
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.service import Evidence, HostService, Services, Work
 from dpu_operator.plan.diff import differs
-from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, HASH_PREFIX, SCRIPTS, with_update_strategy
+from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, HASH_PREFIX, with_update_strategy
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods import serving
@@ -54,13 +54,13 @@ class Paced:
 
 
 def unless_held(wanted: Desired, hold: Problem | None, namespace: str) -> Desired:
-    """Leave the DaemonSet and its ConfigMaps unchanged if there is a reason (`hold`) not to roll the pods yet.
+    """Leave the DaemonSet and its settings unchanged if there is a reason (`hold`) not to roll the pods yet.
 
-    The ConfigMaps stay too, because a container that restarts would read the new settings.
+    The settings stay too, because a container that restarts would read the new ones.
     """
     if hold is None:
         return wanted
-    kept = {daemon_set_ref(namespace), Ref(CONFIG_MAP, namespace, DPU_CONF), Ref(CONFIG_MAP, namespace, SCRIPTS)}
+    kept = {daemon_set_ref(namespace), Ref(CONFIG_MAP, namespace, DPU_CONF)}
     names = {(ref.kind.kind, ref.name) for ref in kept}
     objects = tuple(obj for obj in wanted.objects if (obj["kind"], name_of(obj)) not in names)
     return dataclasses.replace(wanted, objects=objects, keep=wanted.keep | kept)

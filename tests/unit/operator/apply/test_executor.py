@@ -15,6 +15,8 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import NAMESPACE
+from tools import yamlfiles
+from tools.programs.directories import REPOSITORY
 
 MARK = "bTRyazNy"
 """The Secret's content, which must not appear in any message."""
@@ -157,6 +159,15 @@ def test_denied_owner_reference_names_the_role_to_update(ref):
     error = ApiError(403, "Forbidden", f"{MARK} is forbidden: cannot set an ownerRef on a resource you can't delete: ,")
     message = FailedStep(step(ref), error).message
     assert "Update ClusterRole dpu-network-operator-tenant" in message
+    assert MARK not in message
+
+
+@pytest.mark.parametrize("ref", [INPUT, CERT], ids=str)
+def test_denied_name_points_to_the_outdated_policy(ref):
+    policy = yamlfiles.everything(REPOSITORY / "charts/dpu-network-operator/policies/admission.yaml")[0]
+    denial = policy["spec"]["validations"][0]["message"]
+    message = FailedStep(step(ref), ApiError(422, "Invalid", f"{MARK} denied request: {denial}")).message
+    assert "Apply policies/admission.yaml" in message
     assert MARK not in message
 
 

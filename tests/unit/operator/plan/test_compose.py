@@ -16,6 +16,7 @@ from dpu_operator.model.planned import Apply, Delete, Truth
 from dpu_operator.observe.scope import OPTIONAL, REQUIRED
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.plan.diff import retyped
+from dpu_operator.plan.ovnkube.script_map import scripts_name
 from dpu_shared.steps import Disruption
 from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.worlds import (
@@ -74,7 +75,7 @@ def modified_by_others():
     """Another client has modified, extended and deleted our objects."""
     world = healthy()
     world.edit(COPY, lambda obj: obj["data"].update({"ovnkube.conf": "mine", "more": "x"}))
-    world.edit(config_map("ovnkube-node-scripts"), lambda obj: obj.update({"binaryData": {"more": "eA=="}}))
+    world.edit(config_map(scripts_name()), lambda obj: obj.update({"binaryData": {"more": "eA=="}}))
     world.edit(OPERAND, lambda obj: obj["spec"]["template"]["spec"]["containers"].pop())
     world.edit(ref_of(world.infra()), lambda obj: obj["spec"]["config"]["storage"]["files"].pop())
     world.server.remove(config_map("tenant-cluster-ca.crt"))
@@ -206,7 +207,7 @@ FOREIGN = [
     foreign("ConfigMap", "ovnkube-config", data={"ovnkube.conf": "foreign"}),
     foreign("ConfigMap", "tenant-cluster-ca.crt"),
     foreign("ConfigMap", "ovnkube-config-dpu"),
-    foreign("ConfigMap", "ovnkube-node-scripts"),
+    foreign("ConfigMap", scripts_name()),
     foreign("ConfigMap", "ovnkube-node-env"),
     foreign("ServiceAccount", "ovn-kubernetes-node"),
     foreign("DaemonSet", "ovnkube-node", spec={"selector": {}, "template": {"spec": {"containers": []}}}),

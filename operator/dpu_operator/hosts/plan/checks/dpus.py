@@ -14,7 +14,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions import tenant_credentials_valid
 from dpu_operator.plan.nodes import mac_addresses
-from dpu_operator.plan.ovnkube.daemonset import SCRIPTS
+from dpu_operator.plan.ovnkube.script_map import SCRIPTS
 from dpu_operator.plan.pods import underlay
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_operator.plan.tenant import dpu_role, node_identity
@@ -40,7 +40,7 @@ def operator(dpu: ServingDpu, readiness: Readiness) -> Iterator[Finding]:
     if scripts is not None and "chassis.sh" not in map_at(scripts, "data"):
         yield failed(
             "The operator is older than this command, so the tenant would reject the DPU's chassis ID. "
-            "Upgrade the operator first."
+            "Upgrade the operator first, and wait until it has updated the DPUs."
         )
     synced = condition(config, "TenantObjectsSynced")
     if text_at(synced, "status") == "False":

@@ -201,7 +201,6 @@ def test_held_release_keeps_the_pods_and_their_inputs():
     assert gone == {
         ("DaemonSet", "ovnkube-node"),
         ("ConfigMap", "ovnkube-config-dpu"),
-        ("ConfigMap", "ovnkube-node-scripts"),
     }
     assert {(ref.kind.kind, ref.name) for ref in kept.keep - wanted.keep} == gone
     assert unless_held(wanted, None, "tenant-1") is wanted

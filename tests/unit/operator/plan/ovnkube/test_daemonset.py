@@ -7,6 +7,7 @@ import pytest
 
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.plan.ovnkube.daemonset import HASH_PREFIX, db_addresses, node_affinity
+from dpu_operator.plan.ovnkube.script_map import scripts_name
 from dpu_shared.errors import UserError
 from tests import libyaml as yaml
 from tests.unit.operator.plan.worlds import (
@@ -345,11 +346,11 @@ def test_objects_match_the_snapshot(name):
     shown = [
         obj
         for obj in plan.desired.objects
-        if obj["metadata"]["name"] not in ("ovnkube-node-scripts", "tenant-cluster-ca.crt", "ovn-ca")
+        if obj["metadata"]["name"] not in (scripts_name(), "tenant-cluster-ca.crt", "ovn-ca")
     ]
     text = (
         "# Written by UPDATE_SNAPSHOTS=1 pytest tests/unit/operator/plan/ovnkube/test_daemonset.py\n"
-        + yaml.safe_dump_all(shown, sort_keys=False, width=120)
+        + yaml.safe_dump_all(shown, sort_keys=False, width=120).replace(scripts_name(), "ovnkube-node-scripts-HASH")
     )
     path = Path(__file__).parent / "snapshots" / f"{name}.yaml"
     if os.environ.get("UPDATE_SNAPSHOTS"):

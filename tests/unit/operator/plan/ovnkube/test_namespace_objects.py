@@ -9,9 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator.model.clusters import UNSEEN_TENANT, Credential, Seen, TenantKey, Visibility
-from dpu_operator.model.objects import FIELD_MANAGER, HASH_ANNOTATION, MANAGED_BY_LABEL, OWNER_ANNOTATION
+from dpu_operator.model.objects import FIELD_MANAGER, HASH_ANNOTATION, MANAGED_BY_LABEL
+from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.objects import content_hash, manifest, meta, stamp
 from dpu_operator.plan.ovnkube.namespace_objects import possible_objects
+from dpu_operator.plan.ovnkube.script_map import scripts_name
 from tests.unit.operator.plan.worlds import (
     ABSENT,
     FORBIDDEN,
@@ -31,7 +33,7 @@ INTERCONNECT = [
     "ConfigMap/ovnkube-config",
     "ConfigMap/tenant-cluster-ca.crt",
     "ConfigMap/ovnkube-config-dpu",
-    "ConfigMap/ovnkube-node-scripts",
+    f"ConfigMap/{scripts_name()}",
     "ConfigMap/ovnkube-node-env",
     "Secret/ovnkube-node-bootstrap",
     "DaemonSet/ovnkube-node",
@@ -60,7 +62,7 @@ def test_every_object_has_our_marks_and_a_hash():
         found = obj["metadata"]
         assert found["namespace"] == "tenant-1"
         assert found["labels"][MANAGED_BY_LABEL] == FIELD_MANAGER
-        assert found["annotations"][OWNER_ANNOTATION] == "tenant-1/cluster"
+        assert is_ours(obj, "tenant-1/cluster")
         assert found["ownerReferences"][0]["controller"] is True
         assert found["ownerReferences"][0]["blockOwnerDeletion"] is False
         assert stamp(obj) == obj

@@ -648,7 +648,7 @@ spec:
       volumes:
       - name: scripts
         configMap:
-          name: ovnkube-node-scripts
+          name: ovnkube-node-scripts-HASH
           defaultMode: 365
       - name: node-env
         configMap:
