@@ -62,13 +62,19 @@ class Gateways:
         what = f"On the tenant's Node {name}, annotation {excess}, so it is ignored{total}."
         return [f"{what} Remove it, and restart ovnkube on that node."]
 
-    def of_host(self, host: str, dpu: str) -> Gateway | None:
-        """Return the host's gateway, given the host and DPU addresses. None if unknown, or if they share a subnet."""
+    def of_host(self, host: str, dpu: str, current: Gateway | None = None) -> Gateway | None:
+        """Return the host's gateway, given the host and DPU addresses. None if unknown, or if they share a subnet.
+
+        The DPU keeps its `current` one if no node shows any. Otherwise, the hand-over or removal of a subnet's last
+        ordinary node would restart all DPUs of that subnet, without a next hop.
+        """
         theirs, own = machine_address(host), machine_address(dpu)
         if theirs is None or own is None:
             return None
         ranks = [known[subnet] for mask, known in self._ranks.items() if (subnet := int(theirs) & mask) in known]
         found = self._ranked[min(ranks)] if ranks else None
+        if found is None and current is not None and theirs in current[0]:
+            found = current
         return None if found is None or own in found[0] else found
 
 
@@ -81,6 +87,12 @@ def machine_address(text: str) -> ipaddress.IPv4Address | None:
         return None
     odd = address.is_unspecified or address.is_loopback or address.is_multicast or address.is_link_local
     return None if odd or address.is_reserved else address
+
+
+@functools.lru_cache(maxsize=1024)  # many DPUs have the same
+def stored_gateway(subnet: str, nexthop: str) -> Gateway | None:
+    """Parse the gateway in a DPU's variables. Return None if it is not valid."""
+    return _gateway([subnet], [nexthop])
 
 
 def _too_long(node: Obj) -> str:

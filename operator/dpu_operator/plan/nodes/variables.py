@@ -42,6 +42,7 @@ OWN_NETWORK_VARIABLE = "HOST_WITH_OWN_NETWORK"
 # Usually a UUID, but Open vSwitch accepts any system-id. A tenant node writes it, and it becomes a program's argument.
 _CHASSIS_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}")
 _OWN_NETWORK = re.compile(rf"^{OWN_NETWORK_VARIABLE}=(\S+)$", re.MULTILINE)
+_HOST_GATEWAY = re.compile(r"^HOST_NEXTHOP=(?P<hop>[0-9.]{7,15})\nHOST_SUBNET=(?P<subnet>[0-9./]{9,18})$", re.MULTILINE)
 _BY_MAC = f"# {TENANT_NODE_VARIABLE} by {MAC_ADDRESS}"
 _BEFORE = re.compile(r"# (\S+) until (\S+) ends")
 _BOUND = re.compile(r"^# bound to (\S+)$", re.MULTILINE)
@@ -181,11 +182,14 @@ def node_env(
     nodes = indexed(infra.nodes)
     gateways = host_gateway.Gateways(around.tenant_nodes, set(mapping.tenant_nodes.values()))
     found.remarks[:0] = gateways.remarks  # the condition shows only the first remarks
+    live = infra.live.get(node_env_ref(infra.namespace))
     data: dict[str, str] = {}
     for dpu, variables in chosen.items():
         mapped = mapping.entries[dpu]
         assignment = mapping.assignments.get(dpu) or Assignment(mapped.tenant_node, mapped.source == MAC_ADDRESS)
-        gateway = gateways.of_host(around.address_of(mapped.tenant_node), internal_address(nodes.named(dpu)))
+        gateway = gateways.of_host(
+            around.address_of(mapped.tenant_node), internal_address(nodes.named(dpu)), _current_gateway(live, dpu)
+        )
         if gateway:
             # Separate names, so that the administrator's settings and those in the DPU's OVS take precedence.
             variables |= {"HOST_SUBNET": str(gateway[0]), "HOST_NEXTHOP": str(gateway[1])}
@@ -196,7 +200,6 @@ def node_env(
         variables[TENANT_NODE_VARIABLE] = mapped.tenant_node
         lines = [f"{name}={shlex.quote(value)}" for name, value in sorted(variables.items())]
         data[dpu] = "".join(f"{line}\n" for line in [*lines, *_comments(assignment)])
-    live = infra.live.get(node_env_ref(infra.namespace))
     data |= _own_network_signals(mapping, around, live)
     if binds:
         for dpu, host in (bindings(infra) | _reserved(infra, mapping, around) | mapping.tenant_nodes).items():
@@ -207,6 +210,11 @@ def node_env(
         found.config_map["data"] = there if list(there.items()) == list(data.items()) else data
     found.config_map = stamp(found.config_map)
     return found
+
+
+def _current_gateway(live: Obj | None, dpu: str) -> host_gateway.Gateway | None:
+    found = _HOST_GATEWAY.search(text_at(live, "data", dpu))
+    return host_gateway.stored_gateway(found["subnet"], found["hop"]) if found else None
 
 
 def _reserved(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork) -> dict[str, str]:

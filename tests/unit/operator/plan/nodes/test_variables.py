@@ -57,9 +57,10 @@ def node(name, address, *, prefix=24, nexthop=""):
     return {"metadata": {"name": name, "annotations": annotations}, "status": status}
 
 
-def host_variables(*tenant_nodes, dpu="198.51.100.31"):
+def host_variables(*tenant_nodes, dpu="198.51.100.31", current=""):
     """Return the HOST_ variables of dpu-0, whose host is 192.0.2.31."""
-    infra = dataclasses.replace(example_infra(), nodes=(node("dpu-0", dpu),))
+    live = {Ref(CONFIG_MAP, "tenant-1", "ovnkube-node-env"): {"data": {"dpu-0": current}}}
+    infra = dataclasses.replace(example_infra(), nodes=(node("dpu-0", dpu),), live=live)
     nodes = (node("dpu-host-0", "192.0.2.31", nexthop="192.0.2.99"), *tenant_nodes)
     text = node_env(infra, MAPPING, TenantNetwork(tenant_nodes=nodes)).config_map["data"]["dpu-0"]
     return {k: v for k, _, v in (line.partition("=") for line in text.splitlines()) if k.startswith("HOST_")}
@@ -79,6 +80,14 @@ def test_host_subnet_is_derived_from_neighbour_nodes():
     assert host_variables(node("worker-3", "203.0.113.4", nexthop="203.0.113.1"), NEIGHBOUR) == correct
     assert host_variables(NEIGHBOUR, dpu="192.0.2.131") == {}, "ovnkube finds it there"
     assert host_variables() == {}
+
+
+def test_gateway_outlasts_the_last_neighbour():
+    current = "HOST_NEXTHOP=192.0.2.7\nHOST_SUBNET=192.0.2.0/24\n"
+    assert host_variables(current=current) == {"HOST_SUBNET": "192.0.2.0/24", "HOST_NEXTHOP": "192.0.2.7"}
+    assert host_variables(NEIGHBOUR, current=current)["HOST_NEXTHOP"] == "192.0.2.1"
+    assert host_variables(current=current.replace("192.0.2", "203.0.113")) == {}, "the host is in another subnet now"
+    assert host_variables(current=current, dpu="192.0.2.131") == {}
 
 
 @pytest.mark.parametrize(("published", "used"), [('{"ipv4":"192.0.2.31/24"}', "192.0.2.31"), ("[", "10.50.0.31")])
