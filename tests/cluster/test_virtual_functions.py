@@ -144,6 +144,11 @@ def test_pods_that_opt_out_are_not_mutated(admin):
     assert DEVICE not in chosen["spec"]["containers"][0]["resources"].get("requests", {})
 
 
+def test_policy_keeps_a_higher_request(admin):
+    pod = admitted(admin, containers=[{"name": "web", "image": "web", "resources": {"limits": {DEVICE: "3"}}}])
+    assert pod["spec"]["containers"][0]["resources"] == {"requests": {DEVICE: "3"}, "limits": {DEVICE: "3"}}
+
+
 def test_pod_with_its_own_request_gets_the_network_but_no_second_vf(admin):
     own = {"requests": {DEVICE: "1"}, "limits": {DEVICE: "1"}}
     pod = admitted(

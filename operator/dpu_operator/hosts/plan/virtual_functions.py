@@ -22,6 +22,7 @@ from dpu_operator.hosts.plan.names import (
     PODS,
     PREFIX,
 )
+from dpu_operator.hosts.plan.placement.resources import ONE, parse_quantity
 from dpu_operator.model.fields import dig, list_at, map_at, name_of
 from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL
@@ -118,13 +119,25 @@ def build_patch(workload: Obj, served: Label, *, primary_network: bool = False) 
     # A patch replaces the whole list of tolerations.
     patch: Obj = {"spec": {"tolerations": [*tolerations, TOLERATION]}}
     if workload["kind"] != DAEMON_SET.kind and not spec.get("hostNetwork"):
-        device = {PREFIX + PODS: "2" if primary_network else "1"}
-        resources = {"requests": device, "limits": device}
-        patch["spec"]["containers"] = [{"name": spec["containers"][0]["name"], "resources": resources}]
+        patch["spec"]["containers"] = [_with_functions(spec["containers"], 2 if primary_network else 1)]
         patch["metadata"] = {"annotations": {NETWORK: _PRIMARY_ATTACHMENT if primary_network else _ATTACHMENT}}
         if not spec.get("nodeName"):
             patch["spec"]["nodeSelector"] = dict([served])
     return _nested(path, patch)
+
+
+def _with_functions(containers: list[Obj], needed: int) -> Obj:
+    """Return the patch of one container, with which the pod has at least `needed` functions. It lowers no request."""
+    container = max(containers, key=_functions_of)
+    missing = max(0, needed - sum(map(_functions_of, containers)))
+    device = {PREFIX + PODS: str(_functions_of(container) + missing)}
+    return {"name": container["name"], "resources": {"requests": device, "limits": device}}
+
+
+def _functions_of(container: Obj) -> int:
+    """In a template, the request may be missing. It then defaults to the limit."""
+    resources = map_at(container, "resources", "limits") | map_at(container, "resources", "requests")
+    return parse_quantity(resources.get(PREFIX + PODS)) // ONE
 
 
 def build_reverse_patch(workload: Obj, served: Label) -> Obj:

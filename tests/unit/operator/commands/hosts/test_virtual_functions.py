@@ -86,3 +86,25 @@ def test_reverse_patch_keeps_another_network_and_other_tolerations():
 def test_scheduled_pods_select_served_hosts(spec, selector):
     template = virtual_functions.build_patch(workload(**spec), SERVED)["spec"]["template"]
     assert template["spec"].get("nodeSelector") == selector
+
+
+@pytest.mark.parametrize("fields", [("limits",), ("limits", "requests")])
+@pytest.mark.parametrize(
+    ("before", "primary", "patched"),
+    [
+        ({"web": "2"}, False, ("web", "2")),
+        ({"web": "3"}, True, ("web", "3")),
+        ({"web": "1"}, True, ("web", "2")),
+        ({"web": "0"}, False, ("web", "1")),
+        ({"log": "1"}, False, ("log", "1")),
+        ({"web": "1", "log": "1"}, True, ("web", "1")),
+    ],
+)
+def test_patch_adds_only_the_missing_functions(fields, before, primary, patched):
+    found = workload()
+    for container in found["spec"]["template"]["spec"]["containers"]:
+        if count := before.get(container["name"]):
+            container["resources"] = {field: {"openshift.io/podvf": count} for field in fields}
+    patch = virtual_functions.build_patch(found, SERVED, primary_network=primary)
+    (container,) = patch["spec"]["template"]["spec"]["containers"]
+    assert (container["name"], container["resources"]["limits"]["openshift.io/podvf"]) == patched
