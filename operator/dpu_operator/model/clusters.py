@@ -174,8 +174,8 @@ class OvnNetwork:
     primary: bool
     network: str = ""
     """The network's own name. A network that spans several namespaces has an attachment definition in each."""
-    has_resource: bool = False
-    """Whether the definition names the resource of its pods' virtual functions."""
+    resource: str = ""
+    """The resource of its pods' virtual functions, if the definition names one."""
     has_uplink: bool = False
     """Whether the network leaves the cluster through an Uplink, and not through the gateway bridge."""
 

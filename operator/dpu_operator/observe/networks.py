@@ -16,6 +16,8 @@ from dpu_operator.model.objects import RESOURCE_ANNOTATION
 MULTICAST_ANNOTATION = "k8s.ovn.org/multicast-enabled"
 _PLUGIN = "ovn-k8s-cni-overlay"
 _TOPOLOGIES = ("layer2", "layer3", "localnet")
+_RESOURCE_LIMIT = 317
+"""Characters in the longest valid name of a resource."""
 
 
 def attachment(obj: Obj) -> Obj:
@@ -30,7 +32,7 @@ def attachment(obj: Obj) -> Obj:
         "topology": topology,
         "primary": text_at(plugin, "role") == "primary",
         "network": text_at(config, "name"),
-        "has_resource": bool(text_at(obj, "metadata", "annotations", RESOURCE_ANNOTATION)),
+        "resource": text_at(obj, "metadata", "annotations", RESOURCE_ANNOTATION)[:_RESOURCE_LIMIT],
         "has_uplink": bool(text_at(plugin, "uplink")),
     }
     return {

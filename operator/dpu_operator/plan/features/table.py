@@ -8,7 +8,7 @@ import enum
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from dpu_operator.model.objects import RESOURCE_ANNOTATION
+from dpu_operator.model.objects import POD_FUNCTIONS, RESOURCE_ANNOTATION
 from dpu_operator.plan.features import usage
 from dpu_operator.plan.nodes.host_label import BGP_LABEL
 from dpu_operator.plan.tenant.topology import Minor
@@ -101,15 +101,25 @@ FEATURES = (
     Feature("secondary", "Secondary layer 2 or layer 3 network",
         "a NetworkAttachmentDefinition with that topology and no primary role", usage.secondary_networks, (
         Support((4, 20), Verdict.LIMITED,
-            "A pod on a host needs another virtual function for each such network, and is given only one. Request "
-            "the others in its workload.",
+            "A pod on a host needs another virtual function for each such network, from a separate SR-IOV resource "
+            "that only your own policies can provide. Without one, run such pods on other workers.",
             "OVNK node/user_defined_node_network_controller.go"),
+    )),
+    Feature("attachment", "Secondary network without its own resource",
+        f"a layer 2, layer 3 or localnet attachment whose `{RESOURCE_ANNOTATION}` is missing or `{POD_FUNCTIONS}`",
+        usage.secondary_networks_without_own_resource, (
+        Support((4, 20), Verdict.LIMITED,
+            "Its pods can't start on hosts, however many functions they request. Without a resource it gets no "
+            f"function, and with {POD_FUNCTIONS} it gets that of the pod's default network. Name a separate resource "
+            f"in its annotation {RESOURCE_ANNOTATION}, or remove the annotation and run its pods on other workers.",
+            "Multus pkg/k8sclient/k8sclient.go; OVNK cni/cni_dpu.go"),
     )),
     Feature("localnet", "Localnet network",
         "a NetworkAttachmentDefinition with `topology: localnet`", usage.localnet, (
         Support((4, 20), Verdict.LIMITED,
             "The tenant's bridge mappings do not reach the DPUs, so pods on hosts have no connectivity on it. Run "
-            "those pods on other workers, or add the mapping to Open vSwitch on each DPU.",
+            "those pods on other workers, or add the mapping to Open vSwitch on each DPU and give the network a "
+            "separate SR-IOV resource.",
             "OVNK docs/features/multiple-networks/multi-homing.md"),
     )),
     Feature("IPsec", "IPsec between nodes", "`ipsecConfig` with the mode `Full`, or without a mode", usage.ipsec, (

@@ -12,6 +12,7 @@ from functools import cached_property
 from dpu_operator.model.clusters import Evaluated, OvnNetwork, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.objects import POD_FUNCTIONS
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.plan.nodes.host_label import BGP_LABEL, dpu_host_label
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION
@@ -83,9 +84,7 @@ def _requested_functions(tenant: TenantCluster) -> int | None:
 
 def primary_networks_without_resource(facts: Facts) -> str | None:
     networks = facts.tenant.networks
-    return (
-        None if networks is None else _names(each.name for each in networks if each.primary and not each.has_resource)
-    )
+    return None if networks is None else _names(each.name for each in networks if each.primary and not each.resource)
 
 
 def networks_with_uplink(facts: Facts) -> str | None:
@@ -95,6 +94,13 @@ def networks_with_uplink(facts: Facts) -> str | None:
 
 def secondary_networks(facts: Facts) -> str | None:
     return _networks(facts.tenant.networks, "layer2", "layer3", primary=False)
+
+
+def secondary_networks_without_own_resource(facts: Facts) -> str | None:
+    if facts.tenant.networks is None:
+        return None
+    secondary = (each for each in facts.tenant.networks if not each.primary)
+    return _names(each.name for each in secondary if each.resource in ("", POD_FUNCTIONS))
 
 
 def localnet(facts: Facts) -> str | None:

@@ -8,6 +8,7 @@ from dpu_operator.model.kinds import NAMESPACE, NETWORK_ATTACHMENT
 from dpu_operator.observe.networks import MULTICAST_ANNOTATION, with_networks
 from tests.unit.operator.checklist import checklist
 from tests.unit.operator.stage import network_attachment
+from tools.lab.hosts import multus
 
 
 @pytest.fixture
@@ -78,3 +79,24 @@ def test_upgrade_shows_what_changes(checks, obj, release, state, expected):
     line = checks.check("--upgrade-to", release)[1]["changes"]
     assert line["state"] == state
     assert expected in line["message"]
+
+
+@pytest.mark.parametrize(
+    ("resource", "error"),
+    [("", multus.NO_DEVICE), ("openshift.io/podvf", multus.DEVICE_IN_USE), ("openshift.io/netvf", "")],
+)
+def test_attachment_is_named_if_its_pods_cannot_start(checks, resource, error):
+    attachment = network_attachment(role="secondary")
+    attachment["metadata"]["annotations"] = {multus.RESOURCE: resource} if resource else {}
+    pod = {
+        "metadata": {"namespace": "shop", "annotations": {multus.NETWORKS: "blue"}},
+        "spec": {"containers": [{"resources": {"requests": {"openshift.io/podvf": "2", "openshift.io/netvf": "1"}}}]},
+    }
+    assert multus.sandbox_error(pod, lambda *_: attachment) == error
+
+    checks.tenant.put(attachment)
+    code, lines = checks.check()
+    assert code == 0, "the network may be meant for other workers"
+    assert ("attachment" in lines) == bool(error)
+    if error:
+        assert "(shop/blue) has a limit. Its pods can't start on hosts" in lines["attachment"]["message"]

@@ -173,6 +173,14 @@ def test_hand_written_policies_are_not_duplicated(clusters):
     assert any("mine, my-pods already assign the virtual functions of ens1f0np0" in note for note in found.notes)
 
 
+def test_own_policies_can_reserve_functions_for_secondary_networks(clusters):
+    for resource, functions in (("mgmtvf", "0-0"), ("podvf", "1-4"), ("netvf", "5-7")):
+        port = {"pfNames": [f"ens1f0np0#{functions}"]}
+        clusters.tenant.put(policy(resource, {"node-role.kubernetes.io/worker": ""}, port, resource=resource))
+    found = clusters.plan()
+    assert (found.obstacles, policies(found)) == ((), {})
+
+
 def test_policy_that_takes_all_vfs_is_an_obstacle(clusters):
     clusters.tenant.put(policy("storage", {"node-role.kubernetes.io/worker": ""}, {"vendor": "15b3"}))
     found = clusters.plan()

@@ -25,8 +25,8 @@ def tenant(**fields):
     return dataclasses.replace(example_tenant(), **{"networks": (), "multicast_namespaces": (), **fields})
 
 
-def with_network(topology, *, primary=False):
-    return tenant(networks=(OvnNetwork("shop/blue", topology, primary),))
+def with_network(topology, *, primary=False, resource="openshift.io/netvf"):
+    return tenant(networks=(OvnNetwork("shop/blue", topology, primary, resource=resource),))
 
 
 def with_options(**options):
@@ -63,6 +63,10 @@ CASES = {
     "primary layer 3": (lambda: with_network("layer3", primary=True), {"primary UDN": (BREAKS, BREAKS)}),
     "secondary": (lambda: with_network("layer2"), {"secondary": (LIMITED, LIMITED)}),
     "localnet": (lambda: with_network("localnet"), {"localnet": (LIMITED, LIMITED)}),
+    "localnet without a resource": (
+        lambda: with_network("localnet", resource=""),
+        {"localnet": (LIMITED, LIMITED), "attachment": (LIMITED, LIMITED)},
+    ),
     "IPsec": (lambda: with_options(ipsecConfig={"mode": "Full"}), {"IPsec": (BREAKS, BREAKS)}),
     "IPsec without a mode": (lambda: with_options(ipsecConfig={}), {"IPsec": (BREAKS, BREAKS)}),
     "external IPsec": (lambda: with_options(ipsecConfig={"mode": "External"}), {}),
@@ -95,9 +99,9 @@ def test_older_releases_get_only_the_verdicts_that_cover_them():
     assert used(labelled(EGRESS_LABEL, HOST, of=with_options(ipsecConfig={})), (4, 13)).keys() == {"IPsec"}
 
 
-def with_primary_networks(*names, functions, has_resource=True):
+def with_primary_networks(*names, functions, resource="openshift.io/podvf"):
     """Return a tenant with one attachment for each name, whose hosts request this many management functions."""
-    attachments = (OvnNetwork(f"shop-{i}/net", "layer3", True, name, has_resource) for i, name in enumerate(names))  # noqa: FBT003
+    attachments = (OvnNetwork(f"shop-{i}/net", "layer3", True, name, resource) for i, name in enumerate(names))  # noqa: FBT003
     found, daemon_set = changed(tenant(networks=tuple(attachments)), TenantKey.DPU_HOST_DAEMON_SET)
     limits = {"openshift.io/bf2-mgmt-vf": functions}
     daemon_set["spec"]["template"]["spec"]["containers"][0]["resources"] = {"limits": limits}
@@ -132,7 +136,7 @@ def test_functions_are_not_counted_before_the_first_host():
 
 
 def test_primary_network_without_a_resource_has_a_limit():
-    found = used(with_primary_networks("blue", functions="2", has_resource=False), (4, 23))
+    found = used(with_primary_networks("blue", functions="2", resource=""), (4, 23))
     assert {name: each.support.verdict for name, each in found.items()} == {"primary UDN": WORKS, "UDN pods": LIMITED}
 
 
@@ -173,7 +177,7 @@ def test_ipv6_on_a_dpu_matters_only_as_its_tunnel_address(addresses, variable, p
     ("unread", "names"),
     [
         ({}, []),
-        ({"networks": None}, ["primary UDN", "secondary", "localnet"]),
+        ({"networks": None}, ["primary UDN", "secondary", "attachment", "localnet"]),
         ({"multicast_namespaces": None}, ["multicast"]),
         ({"nodes": (), "nodes_visibility": Visibility.FORBIDDEN}, ["EgressIP", "egress node", "migration"]),
     ],
@@ -209,7 +213,7 @@ def test_attachment_has_its_network_and_resource():
     annotated = network_attachment()
     annotated["metadata"]["annotations"] = {RESOURCE_ANNOTATION: "openshift.io/podvf"}
     found = networks.ovn_networks(map(networks.attachment, (network_attachment(), annotated)))
-    assert [(each.network, each.has_resource) for each in found] == [("shop_blue", False), ("shop_blue", True)]
+    assert [(each.network, each.resource) for each in found] == [("shop_blue", ""), ("shop_blue", "openshift.io/podvf")]
 
 
 def test_status_notes_a_limit():
