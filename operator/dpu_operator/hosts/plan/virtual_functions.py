@@ -22,10 +22,10 @@ from dpu_operator.hosts.plan.names import (
     PODS,
     PREFIX,
 )
-from dpu_operator.hosts.plan.placement.resources import ONE, parse_quantity
 from dpu_operator.model.fields import dig, list_at, map_at, name_of
 from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL
+from dpu_operator.model.quantities import ONE, parse_quantity
 from dpu_operator.plan.objects import PART_OF_LABEL, manifest
 
 NAMESPACE_LABEL = "dpu.openshift.io/virtual-functions"

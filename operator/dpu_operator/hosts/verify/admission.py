@@ -5,11 +5,11 @@ import copy
 import time
 from collections.abc import Iterable
 
-from dpu_operator.hosts.plan.placement.resources import parse_quantity
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.fields import list_at, map_at, name_of
 from dpu_operator.model.kinds import LIMIT_RANGE, POD, Kind, Obj
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.quantities import parse_quantity
 from dpu_operator.observe.once import listed
 from dpu_operator.plan.delivery.pool_state import quotable
 from dpu_shared.errors import UserError

@@ -1,30 +1,15 @@
 """What a pod takes from its node: resources and host ports."""
 
-import math
-import re
 from collections import Counter
-from fractions import Fraction
 
 from dpu_operator.model.fields import list_at, map_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.quantities import ONE, parse_quantity
 
 Amounts = Counter[str]
 """Thousandths of each resource's unit."""
-ONE = 1000
 HostPort = tuple[str, int, str]
 """The protocol, the number, and the address or an empty string for all addresses."""
-
-_QUANTITY = re.compile(r"\+?([0-9]{1,30}(?:\.[0-9]{0,30})?(?:[eE][+-]?[0-9]{1,2})?)([numkMGTPE]?|[KMGTPE]i)")
-_FACTORS = {
-    **{suffix: Fraction(1000) ** power for power, suffix in enumerate((*"num", "", *"kMGTPE"), -3)},
-    **{f"{suffix}i": Fraction(1024) ** power for power, suffix in enumerate("KMGTPE", 1)},
-}
-
-
-def parse_quantity(quantity: object) -> int:
-    """Return a quantity such as `100m` or `64Mi` in thousandths, or 0 if it is not valid."""
-    found = _QUANTITY.fullmatch(str(quantity))
-    return math.ceil(Fraction(found[1]) * _FACTORS[found[2]] * ONE) if found else 0
 
 
 def amounts(quantities: Obj) -> Amounts:
