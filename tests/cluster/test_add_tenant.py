@@ -183,7 +183,7 @@ def test_renewal_keeps_the_ca_while_it_works(added, add_tenant, tmp_path, monkey
         assert (code, message in err, [each["clusters"] for each in stored(added)]) == (1, True, before)
 
     code, out, _ = add_tenant("--certificate-authority", str(bundle))
-    assert (code, "restarts ovnkube on all DPUs at once, because their CA will change" in out) == (0, True)
+    assert (code, "replaces the DPUs' pods in a rollout, because their CA will change" in out) == (0, True)
     assert [each["clusters"] for each in stored(added)] != before
 
 

@@ -14,6 +14,7 @@ from dpu_operator.model.image_references import LookupNeeded
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, NodeNote
 from dpu_operator.plan import dependent_hosts
+from dpu_operator.plan.cluster_identity import tenant_id
 from dpu_operator.plan.conditions import system_pods_placed, tenant_credentials_valid
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import is_ours
@@ -75,7 +76,9 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     lookups = lookups_for(infra)
     image = choose(infra, tenant, dataclasses.replace(detection, version=following.release), members, lookups)
     at_once = rollout.max_unavailable(infra.pool.object, pool_state.size(infra))[0]
-    wanted = desired_objects(infra, tenant, detection, mapping, members, image, at_once=at_once)
+    wanted = desired_objects(
+        infra, tenant, detection, mapping, members, image, at_once=at_once, tenant_id=tenant_id(tenant)
+    )
     features = evaluate(Facts(tenant, members, mapping.tenant_nodes, infra.env_overrides.object), detection.minor)
     mtu_hold = underlay.mtu_hold(infra, tenant, members) if operand(infra) and detection.supported else None
     if mtu_hold:

@@ -231,7 +231,7 @@ def _summary(work: _Work, setup: desired_state.Setup, infra: Access, tenant: Acc
         yield "  replaces their ovnkube-node pods in a rollout, because the token moves to a Secret with a new name"
     of_dpus = next(each for each in work.credentials if each.account == DPUS_ACCOUNT)
     if of_dpus.changed_parts:
-        yield f"  restarts ovnkube on all DPUs at once, because their {listed(of_dpus.changed_parts, 4)} will change"
+        yield f"  replaces the DPUs' pods in a rollout, because their {listed(of_dpus.changed_parts, 4)} will change"
     if setup.node_identity and not (setup.admission.hosts or setup.warnings):
         yield "No DPU has a known host yet. Run this command again when `dpu-operator status` shows their hosts."
 

@@ -11,11 +11,6 @@ BOOTSTRAP_FILE=${BOOTSTRAP_FILE:-/tmp/bootstrap.kubeconfig}
 CERT_DIR=${CERT_DIR:-/etc/ovn/ovnkube-node-certs}
 # kubeconfig: use the pods' kubeconfig. bootstrap: request a certificate for the tenant node (node identity).
 OVN_IDENTITY=${OVN_IDENTITY:-kubeconfig}
-# ovnkube reads these files only at startup. It reloads the bootstrap kubeconfig's token and key by itself.
-case "${OVN_IDENTITY}" in
-bootstrap) WATCHED_FILES=("${BOOTSTRAP_DIR}/kubeconfig" "${BOOTSTRAP_DIR}/server" "${BOOTSTRAP_DIR}/ca.crt") ;;
-*) WATCHED_FILES=("${KUBECONFIG_FILE}") ;;
-esac
 HERE=$(dirname "${BASH_SOURCE[0]}")
 # shellcheck source=lib.sh
 source "${HERE}/lib.sh"
@@ -27,6 +22,8 @@ source "${HERE}/take-back.sh"
 source "${HERE}/switch.sh"
 # shellcheck source=certificate.sh
 source "${HERE}/certificate.sh"
+# shellcheck source=tenant-access.sh
+source "${HERE}/tenant-access.sh"
 
 # Check whether this ovnkube accepts a flag. --help does not list all of them, but --version parses them and exits.
 accepts() {
@@ -85,19 +82,6 @@ encap_ip() {
   printf '%s' "${NODE_IP}"
 }
 
-# Delete certificates that were issued for another tenant node, or by another tenant.
-own_certificates() {
-  local owner
-  owner="${DPU_OWNER} ${TENANT_K8S_NODE} $(cat "${BOOTSTRAP_DIR}/server" "${BOOTSTRAP_DIR}/ca.crt" | cksum)"
-  if [[ -r "${CERT_DIR}/.owner" && "$(<"${CERT_DIR}/.owner")" == "${owner}" ]]; then return; fi
-  if [[ -e "${CERT_DIR}" ]]; then
-    log "The certificates in ${CERT_DIR} were not issued for ${TENANT_K8S_NODE} by this tenant. Deleting them."
-  fi
-  rm -rf "${CERT_DIR}"
-  mkdir -m 0700 "${CERT_DIR}"
-  printf '%s\n' "${owner}" >"${CERT_DIR}/.owner"
-}
-
 # Write this DPU's bootstrap kubeconfig. With a token, it impersonates the tenant node's kubelet.
 write_bootstrap_kubeconfig() {
   local text
@@ -145,10 +129,16 @@ restart_after_wait() {
   exit 0
 }
 
+# shellcheck disable=SC2329 # called by supervise
+needs_restart() {
+  has_watcher_exited || is_cut_off
+}
+
 kubelet_ip=${NODE_IP}
 await_tenant_node clean_up_after_take_back
 restart_after_wait "This DPU is now mapped to tenant node ${TENANT_K8S_NODE}."
 
+remember_access
 prove_identity
 no_conntrack
 # ovnkube of 4.18 to 4.21 matches a port's requested chassis by this name and, in DPU mode, does not set it itself.
@@ -210,5 +200,6 @@ else
 fi
 
 prepare_switch "${gateway_interface}"
+NEEDS_RESTART=needs_restart
 log "Starting ovnkube for the tenant's node ${TENANT_K8S_NODE}."
 supervise "${program[@]}" "${args[@]}" "$@"

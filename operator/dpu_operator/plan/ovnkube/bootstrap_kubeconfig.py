@@ -7,11 +7,12 @@ theirs while the tenant switches node identity on or off:
   tenant node.
 - `config` is used directly without node identity.
 
-The token is in a separate file, which client-go reloads, so renewing it restarts nothing. The start script watches the
-other files.
+The token is in a separate file, which client-go reloads, so renewing it restarts nothing. ovnkube reads the others only
+at its start, so a change of them rolls the pods. The Secret keeps its name then, so that a DPU which is already cut off
+need not wait for the rollout (scripts/tenant-access.sh).
 
-If the DPUs get certificates, the Secret has no credential, and the kubeconfig `anonymous` in place of `config`. The
-watched files stay the same, so that change restarts nothing either.
+If the DPUs get certificates, the Secret has no credential, and the kubeconfig `anonymous` in place of `config`. That
+change restarts nothing either.
 """
 
 import base64
@@ -40,7 +41,10 @@ GROUPS = ("system:nodes", "system:authenticated")
 """The groups that the tenant's CSR approver requires of user `system:node:<node>` (ovnkube's pkg/csrapprover)."""
 CERTIFICATE, TOKEN = "certificate", "token"
 """The values of CREDENTIAL_ANNOTATION."""
+TENANT_ID_FILE = "tenant-id"
+"""Lets a DPU recognize a certificate of another tenant. It is absent if the ID is unknown."""
 _ANONYMOUS = "anonymous"
+_IDENTITY_FILES = ("kubeconfig", "server", "ca.crt")
 _NAME = re.compile(rf"{BOOTSTRAP}(?:-([1-9][0-9]{{0,17}}))?")
 
 
@@ -106,7 +110,7 @@ def _annotation(infra: InfraCluster, key: str) -> str:
     return text_at(infra.live.get(Ref(SECRET, infra.namespace, kubeconfig_name(infra))), "metadata", "annotations", key)
 
 
-def bootstrap_secret(infra: InfraCluster, *, node_identity: bool = True) -> Obj | Problem:
+def bootstrap_secret(infra: InfraCluster, *, node_identity: bool = True, tenant_id: str = "") -> Obj | Problem:
     """Return the Secret, or the problem that prevents it. A problem never quotes the kubeconfig's content."""
     name = kubeconfig_name(infra)
     where = f"Secret {infra.namespace}/{name}"
@@ -145,14 +149,22 @@ def bootstrap_secret(infra: InfraCluster, *, node_identity: bool = True) -> Obj 
         )
     metadata = meta(infra, current_ref(infra).name)
     data = _public_data(parts) if uses_certificates(infra) else _data(parts)
+    if tenant_id:
+        data[TENANT_ID_FILE] = _encoded(tenant_id)
     return stamp({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": "Opaque", "data": data})
 
 
+def startup_files(secret: Obj, *, node_identity: bool) -> dict[str, str]:
+    """Return the Secret's files that ovnkube reads only at its start."""
+    names = _IDENTITY_FILES if node_identity else ("config",)
+    return {name: secret["data"][name] for name in names}
+
+
 def _public_data(parts: Parts) -> dict[str, str]:
-    watched = {key: value for key, value in _data(parts).items() if key in ("kubeconfig", "server", "ca.crt")}
+    public = {key: value for key, value in _data(parts).items() if key in _IDENTITY_FILES}
     # ovnkube renews its certificate only if it has a bootstrap kubeconfig.
     anonymous = _document(_ANONYMOUS, {"server": parts.server, "certificate-authority": f"{MOUNT}/ca.crt"}, {})
-    return watched | {_ANONYMOUS: _encoded(json.dumps(anonymous, indent=1))}
+    return public | {_ANONYMOUS: _encoded(json.dumps(anonymous, indent=1))}
 
 
 def _data(parts: Parts) -> dict[str, str]:

@@ -14,10 +14,12 @@ from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.nodes.variables import TenantNetwork, gateway_mode, node_env, node_env_ref
 from dpu_operator.plan.objects import content_hash
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import (
+    TENANT_ID_FILE,
     bootstrap_ref,
     bootstrap_secret,
     current_ref,
     kubeconfig_name,
+    startup_files,
     uses_certificates,
 )
 from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, daemon_set, db_addresses, dpu_conf_map
@@ -81,6 +83,7 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
     image: ImageChoice,
     *,
     at_once: int = 1,
+    tenant_id: str = "",
 ) -> Desired:
     """Return the objects that should exist for a tenant.
 
@@ -92,6 +95,7 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
         members: the pool's Nodes.
         image: the image to run.
         at_once: how many DPUs a rollout may update at the same time.
+        tenant_id: the tenant's ID, if it is known.
 
     """
     if detection.topology is None or detection.problem:
@@ -131,19 +135,18 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
         node_remarks = tuple(variables.remarks)
 
     identity = find_identity(tenant, detection)
-    bootstrap = identity.problem or bootstrap_secret(infra, node_identity=identity.method is IdentityMethod.BOOTSTRAP)
+    node_identity = identity.method is IdentityMethod.BOOTSTRAP
+    bootstrap = identity.problem or bootstrap_secret(infra, node_identity=node_identity, tenant_id=tenant_id)
     if isinstance(bootstrap, dict) and infra.node_credential_unverified:
         bootstrap = _unless_changed(infra, bootstrap)
     if isinstance(bootstrap, dict):
         objects.append(bootstrap)
+        operand = _operand(
+            infra, tenant, topology=topology, settings=settings, image=image, objects=objects, method=identity.method,
+            at_once=at_once,
+        )  # fmt: skip
     else:
         keep.add(current_ref(infra))
-
-    operand = _operand(
-        infra, tenant, topology=topology, settings=settings, image=image, objects=objects, method=identity.method,
-        at_once=at_once,
-    )  # fmt: skip
-    if isinstance(bootstrap, Problem):
         operand = bootstrap
     if isinstance(operand, Problem):
         keep.add(daemon_set_ref(infra.namespace))
@@ -158,7 +161,9 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
 
 def _unless_changed(infra: InfraCluster, bootstrap: Obj) -> Obj | Problem:
     """Return the Secret if the DPUs have it already. Another one must wait until its cluster is known."""
-    if bootstrap["data"] == map_at(infra.live.get(current_ref(infra)), "data"):
+    delivered = map_at(infra.live.get(current_ref(infra)), "data")
+    ignored = {TENANT_ID_FILE: ""}  # it does not come from the DPUs' kubeconfig
+    if bootstrap["data"] | ignored == delivered | ignored:
         return bootstrap
     return Problem(
         Reason.TENANT_NOT_READ,
@@ -236,6 +241,8 @@ def _operand(
                 "list and watch on nodes.",
             )
     hashes = {key: content_hash(made[place].get("data")) for key, place in inputs.items()}
+    secret = made["Secret", current_ref(infra).name]
+    hashes["kubeconfig"] = content_hash(startup_files(secret, node_identity=method is IdentityMethod.BOOTSTRAP))
     try:
         return daemon_set(
             infra,
@@ -256,7 +263,8 @@ def _inputs(topology: Topology) -> dict[str, tuple[str, str]]:
     """Return the objects that must roll the pods when they change.
 
     This excludes `ovn-cert`, which OVN reloads when it is renewed every few months (or every two hours, with
-    ShortCertRotation). It also excludes the kubeconfig and the DPUs' variables, which the start scripts watch.
+    ShortCertRotation). It also excludes the DPUs' variables, which the start scripts watch, and the bootstrap Secret,
+    of which only some files count.
     """
     inputs = {
         "conf": ("ConfigMap", DPU_CONF),

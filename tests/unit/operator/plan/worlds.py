@@ -15,6 +15,7 @@ from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibili
 from dpu_operator.model.kinds import MACHINE_CONFIG, SECRET
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing, infra_cluster
+from dpu_operator.plan.cluster_identity import tenant_id
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.ovnkube.image import ImageChoice, choose
 from dpu_operator.plan.ovnkube.namespace_objects import Desired, desired_objects
@@ -202,7 +203,7 @@ def planned(tenant=None, infra=None, *, last_known=""):
     detection = detect(tenant, last_known=last_known)
     mapping = map_nodes(infra.nodes, tenant=tenant, env_overrides=infra.env_overrides)
     image = choose(infra, tenant, detection, infra.nodes)
-    desired = desired_objects(infra, tenant, detection, mapping, infra.nodes, image)
+    desired = desired_objects(infra, tenant, detection, mapping, infra.nodes, image, tenant_id=tenant_id(tenant))
     return Planned(detection, mapping, image, desired)
 
 

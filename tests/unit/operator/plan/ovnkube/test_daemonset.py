@@ -261,8 +261,8 @@ def hashes(plan):
 
 
 def test_the_pods_roll_when_the_settings_or_a_ca_change(interconnect, central):
-    assert set(hashes(interconnect)) == {"conf", "scripts", "tenant-ca"}
-    assert set(hashes(central)) == {"conf", "scripts", "tenant-ca", "ovn-ca"}
+    assert set(hashes(interconnect)) == {"conf", "kubeconfig", "scripts", "tenant-ca"}
+    assert set(hashes(central)) == {"conf", "kubeconfig", "scripts", "tenant-ca", "ovn-ca"}
     tenant, config = changed(example_tenant(), TenantKey.OVNKUBE_CONFIG)
     config["data"]["ovnkube.conf"] += "\n[default]\nmtu=1300\n"
     assert hashes(planned(tenant))["conf"] != hashes(interconnect)["conf"]

@@ -2,14 +2,15 @@
 
 import json
 import stat
-import time
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT
 from tests.unit.matrix import exhaustive_except
-from tests.unit.operator.hostile_kubeconfigs import OTHER_CA, b64, with_cluster, with_user
+from tests.unit.operator.hostile_kubeconfigs import CA, OTHER_CA, with_user
+from tests.unit.operator.plan.ovnkube.tenant_api import TenantApi, serving
 from tests.unit.operator.plan.ovnkube.test_scripts import LINGER, Box, argv, option, stop
 from tests.unit.operator.plan.tenant.identities import CERTIFICATE, decoded, infra_with, with_identity
 from tests.unit.operator.plan.worlds import at_release, example_tenant, planned, single_zone_tenant
@@ -55,6 +56,8 @@ class IdentityBox(Box):
             "BOOTSTRAP_DIR": str(self.bootstrap),
             "BOOTSTRAP_FILE": str(self.written),
             "CERT_DIR": str(self.certs),
+            "ACCESS_TEST_SECONDS": "0",
+            "KUBECONFIG_FILE": str(self.bootstrap / "config"),
             "RETRY_SECONDS": "0.1",
         }
 
@@ -155,7 +158,7 @@ def test_certificate_survives_restarts_and_new_tokens(box):
     assert "removed" not in out
 
 
-@pytest.mark.parametrize("change", exhaustive_except(["node", "resource", "server", "ca", "unknown"], "node"))
+@pytest.mark.parametrize("change", exhaustive_except(["node", "resource", "tenant", "unknown"], "tenant"))
 def test_foreign_certificate_is_removed_before_start(box, change):
     argv(box)
     cert(box).write_text("key and certificate", encoding="utf-8")
@@ -164,10 +167,8 @@ def test_foreign_certificate_is_removed_before_start(box, change):
             box.maps("dpu-host-1")
         case "resource":
             box.env["DPU_OWNER"] = "tenant-2/cluster"
-        case "server":
-            box.mount_secret(with_cluster(server="https://api.other.example:6443"))
-        case "ca":
-            box.mount_secret(with_cluster(certificate_authority_data=b64(OTHER_CA.cert)))
+        case "tenant":
+            (box.bootstrap / "tenant-id").write_text("rebuilt")
         case "unknown":
             (box.certs / ".owner").unlink()
     box.fake("ovnkube", run=f'[[ -e "{cert(box)}" ]] && echo late >>"$CALLS"; exit 0')
@@ -178,32 +179,78 @@ def test_foreign_certificate_is_removed_before_start(box, change):
     assert not box.calls("late"), "it was still there when ovnkube started"
 
 
-@pytest.mark.parametrize(
-    ("change", "restarts"),
-    exhaustive_except([("token", False), ("server", True), ("ca", True), ("kind", True)], ("server", True)),
-)
-def test_new_server_or_ca_restarts_but_new_token_does_not(
-    box, change, restarts
-) :  # fmt: skip
+@pytest.fixture
+def api(box, tmp_path):
+    """The tenant of a DPU whose certificate dates from 0.4.0."""
+    with serving(TenantApi(tmp_path)) as server:
+        box.mount_secret(server.kubeconfig(CA))
+        box.certs.mkdir()
+        node = CA.client("node")
+        cert(box).write_text(node.cert + node.key)
+        (box.certs / ".owner").write_text(owner_of_0_4_0(box))
+        yield server
+
+
+def owner_of_0_4_0(box):
+    checksum = subprocess.check_output(["bash", "-c", "cat server ca.crt | cksum"], cwd=box.bootstrap, text=True)
+    return f"tenant-1/cluster dpu-host-0 {checksum}"
+
+
+@pytest.mark.parametrize("authorities", [[CA], [CA, OTHER_CA]], ids=["same CA", "second CA"])
+def test_certificate_survives_upgrade_and_rollback(box, api, authorities):
+    box.mount_secret(api.kubeconfig(*authorities))
+    argv(box)
+    assert cert(box).exists()
+    assert (box.certs / ".tenant").read_text().strip() == (box.bootstrap / "tenant-id").read_text()
+    assert (box.certs / ".owner").read_text() == owner_of_0_4_0(box)
+    assert api.connections == len(authorities) - 1
+
+
+def test_certificate_survives_an_unknown_tenant_id(box, api):
+    (box.certs / ".tenant").write_text("known\n")
+    (box.bootstrap / "tenant-id").unlink()
+    argv(box)
+    assert cert(box).exists()
+
+
+def test_certificate_stays_until_the_tenant_rejects_it(box, api):
+    box.mount_secret(api.kubeconfig(CA, OTHER_CA))
+    api.status = 503
+    assert box.run()[0] == 0
+    assert cert(box).exists()
+    api.accepted.clear()
+    assert "no longer accepted" in box.run()[1]
+    assert not cert(box).exists()
+
+
+@pytest.mark.parametrize("identity", ["bootstrap", "kubeconfig"])
+def test_second_ca_restarts_only_once_the_first_fails(box, api, identity):
+    box.env["OVN_IDENTITY"] = identity
     box.fake("ovnkube", run=LINGER)
     process = box.start()
     try:
         eventually(lambda: box.calls("lingers") == [[]])
-        match change:
-            case "token":
-                box.mount_secret(with_user(token="renewed"))
-            case "server":
-                box.mount_secret(with_cluster(server="https://api.other.example:6443"))
-            case "ca":
-                box.mount_secret(with_cluster(certificate_authority_data=b64(OTHER_CA.cert)))
-            case "kind":
-                box.mount_secret(with_user(**CERTIFICATE))
-        if restarts:
-            out, _ = process.communicate(timeout=60)
-            assert "has changed" in out
-        else:
-            time.sleep(0.6)  # six of the script's polls
-            assert process.poll() is None
+        box.mount_secret(api.kubeconfig(CA, OTHER_CA))
+        eventually(lambda: api.connections > 3, "more requests than one test makes")
+        assert process.poll() is None
+        api.present(OTHER_CA.server())
+        assert process.wait(60) == 0
+    finally:
+        out = stop(process)
+    assert "no longer works" in out
+    assert cert(box).exists()
+
+
+def test_new_token_restarts_nothing(box, api):
+    box.env["OVN_IDENTITY"] = "kubeconfig"
+    box.fake("ovnkube", run=LINGER)
+    remembered = box.folder / "started-with/token"
+    process = box.start()
+    try:
+        for token in ("first", "second", "third"):
+            box.mount_secret(api.kubeconfig(CA, user={"token": token}))
+            eventually(lambda token=token: remembered.exists() and remembered.read_text() == token)
+        assert (process.poll(), api.connections) == (None, 0)
     finally:
         stop(process)
 

@@ -198,7 +198,7 @@ def option(args, name):
 
 
 def test_scripts_match_what_the_containers_use():
-    named = {"lib.sh", "chassis.sh", "take-back.sh", "switch.sh", "certificate.sh"}
+    named = {"lib.sh", "chassis.sh", "take-back.sh", "switch.sh", "certificate.sh", "tenant-access.sh"}
     for plan in (planned(), planned(central_tenant(), example_infra(ovnKubeImage="image"))):
         for container in plan.pod["containers"] + plan.pod["initContainers"]:
             commands = [container["command"]]
@@ -349,7 +349,7 @@ LINGER = 'trap "echo stopped >>\\"$CALLS\\"; exit 0" TERM\n' + RUN_FOREVER
 IGNORE_SIGTERM = 'trap "" TERM\n' + RUN_FOREVER
 
 
-@pytest.mark.parametrize("change", exhaustive_except(["node", "ip", "gone", "kubeconfig"], "node"))
+@pytest.mark.parametrize("change", exhaustive_except(["node", "ip", "gone"], "node"))
 def test_changed_input_restarts_ovnkube(interconnect, change):
     interconnect.env["STOP_SECONDS"] = "600"  # SIGKILL must not overtake the program's handler
     interconnect.fake("ovnkube", run=LINGER)
@@ -365,8 +365,6 @@ def test_changed_input_restarts_ovnkube(interconnect, change):
                 interconnect.maps(NODE_IP="198.51.100.99")
             case "gone":
                 (interconnect.env_dir / "dpu-0").unlink()
-            case "kubeconfig":
-                interconnect.kubeconfig.write_text("two", encoding="utf-8")
         process.wait(60)
     finally:
         out = stop(process)

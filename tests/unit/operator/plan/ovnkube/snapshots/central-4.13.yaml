@@ -312,7 +312,7 @@ metadata:
     app.kubernetes.io/part-of: dpu-network-operator
   annotations:
     dpu.openshift.io/owner: tenant-1/cluster
-    dpu.openshift.io/content-hash: 41a1126a9284d5ca88e7d4ae50d05f3d
+    dpu.openshift.io/content-hash: 57ebffcddb16b783c8dd8ac2b63e8392
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -327,6 +327,7 @@ data:
   ca.crt: Y2E=
   config: ewogImFwaVZlcnNpb24iOiAidjEiLAogImtpbmQiOiAiQ29uZmlnIiwKICJjbHVzdGVycyI6IFsKICB7CiAgICJuYW1lIjogInRlbmFudCIsCiAgICJjbHVzdGVyIjogewogICAgInNlcnZlciI6ICJodHRwczovLzE5Mi4wLjIuMTA6NjQ0MyIsCiAgICAiY2VydGlmaWNhdGUtYXV0aG9yaXR5LWRhdGEiOiAiWTJFPSIKICAgfQogIH0KIF0sCiAidXNlcnMiOiBbCiAgewogICAibmFtZSI6ICJkcHVzIiwKICAgInVzZXIiOiB7CiAgICAidG9rZW5GaWxlIjogIi90ZW5hbnQta3ViZWNvbmZpZy90b2tlbiIKICAgfQogIH0KIF0sCiAiY29udGV4dHMiOiBbCiAgewogICAibmFtZSI6ICJkcHVzIiwKICAgImNvbnRleHQiOiB7CiAgICAiY2x1c3RlciI6ICJ0ZW5hbnQiLAogICAgInVzZXIiOiAiZHB1cyIKICAgfQogIH0KIF0sCiAiY3VycmVudC1jb250ZXh0IjogImRwdXMiCn0=
   token: b2YtdGhlLXBvZHM=
+  tenant-id: MDAwMDAwMDAtMDAwMC00MDAwLTgwMDAtMDAwMDAwMDAwNDIw
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -340,7 +341,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.13.42
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: 100535745339aae55ad1021dc32240f1
+    dpu.openshift.io/content-hash: 64319faec54656617d6cfd2397a76d2e
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -369,8 +370,9 @@ spec:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: 'false'
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: 0876ff1b935554fbcd54fbf5bc29cc78
+        dpu.openshift.io/hash-kubeconfig: 7eabc57207e79d7d695be46a7a5a4d2a
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: fd463c46c0905e5b306d0f88470cd898
+        dpu.openshift.io/hash-scripts: 40c18be3fc24c1076bca147fc74d3456
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
