@@ -26,6 +26,7 @@ from dpu_operator.model.kinds import (
     Obj,
 )
 from dpu_operator.model.objects import HOST_LABEL, Ref
+from dpu_operator.model.quantities import ONE
 from dpu_operator.plan.maintenance.pods import controller_of, is_static
 from dpu_operator.plan.maintenance.reboots import is_device
 
@@ -116,7 +117,7 @@ class Replicas:
         own_network = NETWORK in map_at(template, "metadata", "annotations")
         requests[FUNCTION] = resources.requests(template)[FUNCTION] or (requests[FUNCTION] if own_network else 0)
         if not (own_network or requests[FUNCTION]) and (count := self._functions_by_policy(pod)):
-            requests[FUNCTION] = count * resources.ONE
+            requests[FUNCTION] = count * ONE
             tolerations.append(TOLERATION)
             selector |= {} if node_name else dict([self._served])
         has_function = bool(requests[FUNCTION]) or (own_network and any(map(is_device, +requests)))
