@@ -3,12 +3,13 @@
 It keeps no state of its own, and needs only a few methods of `Client`, so the unit tests run it on objects in memory.
 """
 
+import itertools
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from tools.lab.cluster import daemon_rules, mco, mco_rules
 from tools.lab.cluster.client import Client, Object, annotations_of, is_ready, name_of, namespace_of
-from tools.lab.hosts import cards, ovnkube, sriov_operator
+from tools.lab.hosts import cards, ovnkube, pod_functions, sriov_operator
 from tools.lab.hosts.workers import NETWORK_LABEL, daemon_set_pod
 from tools.lab.kubelets import faults, kubelet
 from tools.lab.tenant.tenant import NAMESPACE
@@ -82,7 +83,8 @@ def _run_host(tenant: Client, infra: Client, node: Object, serving: _DpuPod | No
         failure = ovnkube.start_on_host(tenant, node, has_switch=switch, has_function=has_function)
     kubelet.report_pod(tenant, pod, failure)
     kubelet.report_node(tenant, node, NO_NETWORK if failure else "", devices)
-    _run_workloads(tenant, node, has_network=reaches_services and failure is None)
+    dpu_pod = serving.pod if serving and uses_dpu else None
+    _run_workloads(tenant, node, has_network=reaches_services and failure is None, dpu_pod=dpu_pod)
 
 
 def _offload_config(tenant: Client) -> Object:
@@ -101,17 +103,21 @@ def _has_management_functions(tenant: Client, devices: dict[str, str]) -> bool:
     return int(offered) >= int(config.get("mgmt-port-resource-count", 1))
 
 
-def _run_workloads(tenant: Client, node: Object, *, has_network: bool) -> None:
+def _run_workloads(tenant: Client, node: Object, *, has_network: bool, dpu_pod: Object | None = None) -> None:
     """Start the scheduled pods. On a host, one without a virtual function gets no network (cni/cni.go)."""
-    for pod in tenant.list("v1/Pod", fields=f"spec.nodeName={name_of(node)}"):
+    pods = tenant.list("v1/Pod", fields=f"spec.nodeName={name_of(node)}")
+    pod_functions.disconnect_completed(tenant, pods)
+    for pod in itertools.filterfalse(kubelet.has_ended, pods):
         if is_ready(pod) or pod["metadata"].get("labels", {}).get("app") in (FULL, ON_HOST, sriov_operator.PLUGIN):
             continue
         requests = (each.get("resources", {}).get("requests", {}) for each in pod["spec"]["containers"])
         lacks_function = NETWORK_LABEL in node["metadata"]["labels"] and not any(
             "openshift.io/podvf" in each for each in requests
         )
-        if pod["spec"].get("hostNetwork") or (has_network and not lacks_function):
+        if pod["spec"].get("hostNetwork"):
             kubelet.report_pod(tenant, pod, None)
+        elif has_network and not lacks_function:
+            kubelet.report_pod(tenant, pod, pod_functions.connect(tenant, pod, pods, dpu_pod) if dpu_pod else None)
         else:
             cause = "device ID must be provided" if lacks_function else "the node has no pod network"
             kubelet.report_pod(tenant, pod, kubelet.Failure(cause))

@@ -48,7 +48,7 @@ def sync_pod(api: Client, pod: Object) -> None:
             if not metadata.get("finalizers"):
                 api.delete("v1/Pod", name_of(pod), namespace_of(pod), grace=0)
             return
-        if status.get("phase") in ("Succeeded", "Failed"):
+        if has_ended(pod):
             return
         started: Object = {}
         if "startTime" not in status:
@@ -56,11 +56,24 @@ def sync_pod(api: Client, pod: Object) -> None:
             node = api.get("v1/Node", pod["spec"]["nodeName"])
             if _gets_no_network(pod, node):
                 pod = _mark(api, pod, Failure("the CNI plugin of a DPU rejects every pod"))
-            started = _start(pod, node)
+            started = _start(node)
         if change := started | _status_change(pod):
+            change |= _address(pod, (status | started).get("hostIP", ""))
             # With the version, a status that was decided on an outdated pod is rejected.
             patch = {"metadata": {"resourceVersion": pod["metadata"]["resourceVersion"]}, "status": change}
             api.patch("v1/Pod", name_of(pod), patch, namespace_of(pod), "status")
+
+
+def has_ended(pod: Object) -> bool:
+    """Return whether a pod has reached a final phase."""
+    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+
+
+def reject_pod(api: Client, pod: Object) -> None:
+    """Fail a pod whose device is missing after a boot. That replaces its status (`rejectPod` in kubelet/kubelet.go)."""
+    cleared = dict.fromkeys(pod["status"].keys() - {"qosClass"})
+    status = cleared | {"phase": "Failed", "reason": "UnexpectedAdmissionError", "startTime": now()}
+    api.patch("v1/Pod", name_of(pod), {"status": status}, namespace_of(pod), "status")
 
 
 def report_node(api: Client, node: Object, problem: str = "", devices: dict[str, str] | None = None) -> None:
@@ -110,12 +123,21 @@ def _gets_no_network(pod: Object, node: Object) -> bool:
     return is_dpu and not pod["spec"].get("hostNetwork")
 
 
-def _start(pod: Object, node: Object) -> Object:
+def _start(node: Object) -> Object:
     addresses = node["status"].get("addresses") or []
     host = next((each["address"] for each in addresses if each["type"] == "InternalIP"), "127.0.0.1")
+    return {"startTime": now(), "hostIP": host}
+
+
+def _address(pod: Object, host: str) -> Object:
+    """Return the pod's address once it has a sandbox, unless it has one already."""
+    failure = _failure(pod)
+    has_sandbox = failure is None or bool(failure.container)
+    if not has_sandbox or (pod.get("status") or {}).get("podIP"):
+        return {}
     number = zlib.crc32(f"{namespace_of(pod)}/{name_of(pod)}".encode())
     own = host if pod["spec"].get("hostNetwork") else f"10.128.{number % 256}.{number // 256 % 250 + 2}"
-    return {"startTime": now(), "hostIP": host, "podIP": own}
+    return {"podIP": own}
 
 
 def _status_change(pod: Object) -> Object:
