@@ -15,21 +15,23 @@ from dpu_operator import cli
 from dpu_operator.hosts.plan.impersonation import admitted_hosts
 from dpu_operator.hosts.verify.probe_objects import LABEL
 from dpu_operator.model.consent import FOR_ALL
+from dpu_operator.model.objects import UNSERVED_TAINT
 from dpu_operator.plan.nodes.host_label import FAILURE
-from tests.cluster import health
+from tests.cluster import health, root_cause
 from tests.cluster.test_conditions import report
 from tests.install.releases import Release
 from tools import yamlfiles
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import ApiError, Client, is_ready, kind_of, name_of, namespace_of
 from tools.lab.cluster.writegate import WriteGate
-from tools.lab.hosts import sriov_operator, workers
+from tools.lab.hosts import pod_functions, sriov_operator, workers
 from tools.lab.hosts.workers import NETWORK_LABEL
 from tools.lab.lab import DPUS
 from tools.lab.realnode import python_path
 from tools.lab.stage import CONFIG, config, manifests
 from tools.lab.tenant.credentials import HOSTS, NAMESPACE, OPERATOR, PODS, mint
 from tools.programs import binaries, directories
+from tools.programs.waiting import eventually
 
 GIT = directories.REPOSITORY / "examples" / "gitops"
 ROLLED_OUT = "HostsRolledOut"
@@ -440,3 +442,53 @@ def test_consent_of_a_sibling_is_reported_until_it_is_shared(site, tmp_path, cap
     assert [may_patch(site, host) for host in HOSTS] == [True, True, False]
     site.set_hosts(names=[SECOND])
     stage.wait(lambda: "HostDrainProceeds" not in stage.conditions(), "the drain gates to be removed")
+
+
+@pytest.mark.parametrize("waits", [False, pytest.param(True, marks=pytest.mark.long)], ids=["at once", "once closed"])
+def test_crashed_host_recovers_with_recreate_pods(site, waits):
+    stage = site.stage
+    tenant = site.tenant
+
+    def set_maintenance(**settings):
+        site.lab.infra.admin.patch(CONFIG, "cluster", {"spec": {"maintenance": settings}}, "tenant-1")
+
+    def phases():
+        return sorted(pod["status"]["phase"] for pod in tenant.list("v1/Pod", "shop"))
+
+    def is_closed():
+        return UNSERVED_TAINT in str(tenant.get("v1/Node", FIRST)["spec"])
+
+    site.lab.credentials.install(maintenance=True, taints=True)
+    site.consent()
+    site.set_hosts(names=[FIRST])
+    site.wait("HostsMoved")
+    with example_workloads(tenant, "cart", "search"):
+        stage.wait(lambda: phases() == ["Running"] * 2, "the pods to start")
+        pod_functions.crash_host(tenant, FIRST)
+        stage.process.restart()  # it reads finished pods at its start
+        stage.wait_condition("HostPodsConnected", "False", reason="FinishedPods", contains="delete pod -n shop cart-")
+        stage.wait(lambda: phases() == ["Failed", "Failed", "Pending", "Pending"], "the replacements")
+        if waits:
+            set_maintenance(taintHosts="Enabled")
+            eventually(is_closed, "the host to be closed", timeout=200)
+            root_cause.wait_for_cause(stage, DPUS[0], "has not connected 2 new pods", "delete pod -n shop cart-")
+        set_maintenance(recreatePods="Enabled")
+        stage.wait(lambda: phases() == ["Running"] * 2, "the replacements to start")
+        eventually(lambda: not is_closed(), "the host to be reopened", timeout=150)
+
+
+@contextmanager
+def example_workloads(tenant, *names):
+    """Run one replica of the example's Deployment under each name."""
+    tenant.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
+    tenant.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": "shop"}})
+    example, _ = yamlfiles.everything(GIT.parent / "workload.yaml")
+    example["spec"]["replicas"] = 1
+    for name in names:
+        tenant.apply(json.loads(json.dumps(example).replace("web", name)))
+    try:
+        yield
+    finally:
+        for kind in ("apps/v1/Deployment", "apps/v1/ReplicaSet"):
+            for item in tenant.list(kind, "shop"):
+                tenant.delete(kind, name_of(item), "shop")

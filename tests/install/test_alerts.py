@@ -33,6 +33,7 @@ from tests.unit.operator.plan.health.faults import (
     host_ovnkube_crashes,
     patch_dpu,
     patch_host,
+    pods_stuck,
     use_functions,
 )
 from tests.unit.operator.plan.maintenance.test_reboots import pod, rebooted
@@ -160,6 +161,8 @@ CASES = {
     "an agent falls silent": (agent_silent, {"DPUAgentSilent": ("dpu-0",)}),
     "an agent falls silent while the pool is updated": (silent_during_update, {"DPUAgentSilent": ("dpu-0",)}),
     "a host's ovnkube crashes": (host_ovnkube_crashes, {"DPUNotReady": ("dpu-0",)}),
+    "new pods are stuck": (pods_stuck, {"DPUHostPodsStuck": ("dpu-0",)}),
+    "one workload is stuck": (lambda w: pods_stuck(w, ["web"]), {"DPUHostPodsStuck": ("dpu-0",)}),
     "hosts need a drain that is not permitted": (may_not_drain, {"DPUHostDrainStuck": ("",)}),
     "a DPU rebooted while its host had pods": (
         lambda w: rebooted(w, {"dpu-host-0": (pod("web"),), "dpu-host-1": (), "dpu-host-2": ()}),

@@ -22,6 +22,7 @@ LIMITS = {
     "Nesting of a response": "",
     "An object's name": "kube.responses:NAME_LIMIT",
     "Pending pods": "observe.watches.starting_pods:LIMIT",
+    "Finished pods": "observe.watches.starting_pods:FINISHED_LIMIT",
     "Kubeconfig": "dpu_shared.kubeconfig:SIZE_LIMIT dpu_shared.kubeconfig:DEPTH_LIMIT",
     "Start script": "plan.tenant.start_script:SIZE_LIMIT plan.tenant.start_script:STATEMENT_LIMIT "
     "plan.tenant.start_script:DEPTH_LIMIT plan.tenant.start_script:EXPANSION_LIMIT",

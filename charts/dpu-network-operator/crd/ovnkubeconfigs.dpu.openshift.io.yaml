@@ -236,7 +236,8 @@ spec:
                     default: Disabled
                     description: >-
                       recreatePods controls whether pods that lost their network in a reboot of their host's DPU are
-                      evicted, so that their controllers recreate them. One of Enabled and Disabled; the default is
+                      evicted, so that their controllers recreate them. It also deletes the replicas that a kubelet has
+                      rejected, if they still hold a virtual function. One of Enabled and Disabled; the default is
                       Disabled. The tenant's kubeconfig needs the same permissions as for drainHosts.
                   # The next three have no default in the schema, because release 0.3.0 rejects fields that it does not know.
                   taintHosts:

@@ -91,6 +91,8 @@ class DrainWorker:
         self._closed = False
         self._done: dict[tuple[Ref, str], float] = {}
         """The event loop time of each recently completed step, by object and reason."""
+        self._evicted: set[Evict] = set()
+        """Completed evictions of polled pods, which plans repeat until the next poll."""
         self.refusals: Mapping[str, str] = {}
         """The tenant's error message for the last rejected step, by pod UID or node name."""
         self.forbidden: frozenset[str] = frozenset()
@@ -105,6 +107,8 @@ class DrainWorker:
 
         """
         steps = tuple(steps)
+        self._evicted &= {step for step in steps if isinstance(step, Evict)}
+        steps = tuple(step for step in steps if not (isinstance(step, Evict) and step in self._evicted))
         if steps and self._task is None and not self._closed:
             self._task = asyncio.create_task(self._work(steps, tenant), name="hosts of DPUs")
         elif not steps:
@@ -143,7 +147,10 @@ class DrainWorker:
         if cluster is None:
             return _Outcome(LATE)
         if isinstance(step, Evict):
-            return await _evict(step, cluster)
+            outcome = await _evict(step, cluster)
+            if step.is_polled and outcome.why in ("", LATE):
+                self._evicted.add(step)
+            return outcome
         if isinstance(step, Patch) and (obstacle := await _check_preconditions(step, self._infra, tenant)):
             return obstacle
         budget = step.budget if isinstance(step, Patch) else None

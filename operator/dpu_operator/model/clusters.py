@@ -24,6 +24,7 @@ from dpu_operator.model.kinds import (
 )
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
+from dpu_operator.model.pod_waits import FinishedPod, StuckPod
 from dpu_operator.model.service import Claim
 
 _T_co = TypeVar("_T_co", covariant=True)
@@ -200,7 +201,11 @@ class TenantCluster:
     host_pods: Mapping[str, tuple[Obj, ...] | None] = field(default_factory=dict)
     """Tenant node → all of its pods, for those whose DPU has rebooted. None if reading them is forbidden."""
     starting_pods: tuple[Obj, ...] = ()
-    """Pods that are scheduled but still Pending. The list can be a few minutes old."""
+    """Pods that are scheduled but have no network yet. The list can be a minute old."""
+    stuck_pods: tuple[StuckPod, ...] | None = None
+    """Those that wait for their DPU, or None if they have not been observed for long enough."""
+    finished_pods: tuple[FinishedPod, ...] | None = None
+    """Pods that have ended without being disconnected from their DPU, or None if they have not been read."""
     host_ovnkube_pods: tuple[Obj, ...] | None = None
     """The pods of ovnkube-node-dpu-host, or None if they were not read. That is needed only if some are not ready."""
     drain_permissions: DrainPermissions = DrainPermissions()

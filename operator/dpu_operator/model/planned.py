@@ -139,6 +139,8 @@ class Evict:
     ref: Ref
     uid: str
     why: str
+    is_polled: bool = False
+    """Whether no watch shows that the pod is gone."""
 
 
 HostStep = Patch | Evict | Apply | Delete
@@ -249,6 +251,8 @@ class TenantPlan:
     """Whether the tenant has hosts that may have a Lease."""
     wanted_leases: tuple[str, ...] = ()
     """The hosts whose Lease must be current now, because a step depends on it or their DPU is not ready."""
+    suspected_hosts: frozenset[str] = frozenset()
+    """The hosts whose finished pods should be read."""
     has_hosts: bool = False
     """Whether any tenant node already depends on a DPU, so that its pods may be waiting for a network."""
     required_permissions: RequiredPermissions | None = None

@@ -475,6 +475,15 @@ class Reason(enum.StrEnum):
     NO_VIRTUAL_FUNCTION = ("NoVirtualFunction", Course.PERSISTENT,
         "pods on a host request no virtual function, without which they get no network there",
         "taint the host, or [make them request one](workloads.md)")
+    PODS_STUCK = ("PodsStuck", Course.PERSISTENT,
+        "a DPU looks ready, but pods of several workloads on its host have waited two minutes for it",
+        "delete the finished pods that the message names; otherwise see ovnkube's log on the DPU, and restart it")
+    WORKLOAD_STUCK = ("WorkloadStuck", Course.PERSISTENT,
+        "pods have waited two minutes for their DPU, but one workload or network may be at fault",
+        "delete the finished pods that the message names; otherwise see the pod's Events and ovnkube's log on the DPU")
+    FINISHED_PODS = ("FinishedPods", Course.PERSISTENT,
+        "finished pods still hold virtual functions, which can block new pods on their host",
+        "run the command in the message, or let the operator [do it](workloads.md#a-host-that-reboots-without-a-drain)")
     RECREATING_PODS = ("RecreatingPods", Course.TRANSIENT, "the operator evicts these pods, host by host", "wait")
     WAITING_FOR_DPU = ("WaitingForDpu", Course.TRANSIENT,
         "pods have lost their network, and are recreated once the DPU serves its host",

@@ -7,6 +7,7 @@
 | `ReadyPod` | the DPU and its pod are ready, and nothing below applies | `Served` | `Flowing` | yes |
 | `RenewedLease` | the DPU's Node is not Ready or gone, but the Lease is renewed | `Served` | `Flowing` | yes |
 | `HostOvnKubeDown` | ovnkube on the host itself is not ready | `Served` | `Flowing` | no |
+| `PodsStuck` | all looks ready, but pods of several workloads wait for the DPU | `CutOff` | `Flowing` | no |
 | `LeaseAwaitsUpdate` | the Lease has expired, and the DPU's pod is ready but outdated | `CutOff` | `Flowing` | no |
 | `LeaseUnused` | it has expired, and the DPU may never have renewed it | `CutOff` | `Unknown` | no |
 | `WrongClock` | it has expired, and the DPU's clock is behind | `CutOff` | `Unknown` | no |
@@ -81,6 +82,7 @@ class Evidence(enum.StrEnum):
     READY_POD = "ReadyPod", Service.SERVED, Traffic.FLOWING, "{dpu} serves it"
     RENEWED_LEASE = "RenewedLease", Service.SERVED, Traffic.FLOWING, "only its Lease shows that it is served"
     HOST_OVNKUBE_DOWN = "HostOvnKubeDown", Service.SERVED, Traffic.FLOWING, "its own ovnkube is not ready"
+    PODS_STUCK = "PodsStuck", Service.CUT_OFF, Traffic.FLOWING, "{dpu} does not connect its new pods"
     LEASE_AWAITS_UPDATE = "LeaseAwaitsUpdate", Service.CUT_OFF, Traffic.FLOWING, "{dpu} waits for its ovnkube's update"
     LEASE_UNUSED = "LeaseUnused", Service.CUT_OFF, Traffic.UNKNOWN, "{dpu} does not renew its Lease"
     WRONG_CLOCK = "WrongClock", Service.CUT_OFF, Traffic.UNKNOWN, "the clock of {dpu} is too far behind for its Lease"

@@ -19,6 +19,7 @@ from dpu_operator.model.kinds import (
 )
 from dpu_operator.model.objects import OWNER_ANNOTATION, TAINTED_BY, Ref
 from dpu_operator.plan.delivery.pool_state import CURRENT_CONFIG
+from dpu_operator.plan.health.pod_connections import ADDRESSES, STATUS
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION, controller_of
@@ -132,6 +133,20 @@ def host_pod(pod: Obj) -> Obj:
             ],
         },
     }
+
+
+def polled_pod(pod: Obj) -> Obj:
+    """Reduce a starting or finished pod. Beyond `host_pod`, keep its connection, its reason and its container IDs."""
+    reduced = host_pod(pod)
+    annotations = map_at(pod, "metadata", "annotations")
+    reduced["metadata"]["annotations"] |= {k: annotations[k] for k in (STATUS, ADDRESSES) if k in annotations}
+    containers = (*list_at(pod, "status", "initContainerStatuses"), *list_at(pod, "status", "containerStatuses"))
+    ids = (
+        text_at(each, "containerID") or text_at(each, "lastState", "terminated", "containerID") for each in containers
+    )
+    reduced["status"]["containerStatuses"] = [{"containerID": each} for each in ids if each]
+    reduced["status"]["reason"] = text_at(pod, "status", "reason")
+    return reduced
 
 
 HOST_OVNKUBE_SELECTOR = f"app={HOST_OVNKUBE}"

@@ -30,10 +30,10 @@ from dpu_operator.plan.delivery.conflict import conflict, conflict_problem
 from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
 from dpu_operator.plan.dry_runs import plan_dry_runs
 from dpu_operator.plan.health import drains as drain_facts
-from dpu_operator.plan.health import findings, host_ovnkube, service
+from dpu_operator.plan.health import findings, host_ovnkube, service, stuck_pods
 from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.layout import Layout, build_layout, operand
-from dpu_operator.plan.maintenance import gate, host_drains, reboots
+from dpu_operator.plan.maintenance import finished_pods, gate, host_drains, reboots
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.objects import owner_meta
@@ -108,6 +108,7 @@ def with_layout(
     evaluation = evaluate(situation)
     counts = count(situation, evaluation.records, evaluation.taints)
     drain_notes = host_steps.dpu_notes(maintenance) if maintenance else ()
+    host_work = host_drains.host_work(infra, tenant, maintenance, rebooted, evaluation.taints)
     # The release does not show whether hosts have Leases: OpenShift merges newer ovnkube code into older releases.
     has_leases = detection.topology in (Topology.INTERCONNECT, None)
     planned = TenantPlan(
@@ -132,10 +133,11 @@ def with_layout(
         wanted_leases=_wanted_leases(infra, mapped, services) if has_leases else (),
         dry_runs=plan_dry_runs(infra, layout.dependent_hosts),
         has_hosts=layout.has_hosts,
+        suspected_hosts=stuck_pods.suspected_hosts(services),
         wants_card_macs=layout.wants_card_macs,
         wants_host_ovnkube_pods=host_ovnkube.needs_pods(tenant),
         node_notes=tuple(dict.fromkeys((*layout.node_notes, *drain_notes, *warnings(members, evaluation.records)))),
-        host_work=host_drains.host_work(infra, tenant, maintenance, rebooted, evaluation.taints),
+        host_work=finished_pods.with_evictions(host_work, infra, tenant, layout.mapping.dpus),
         copies={key: ref for key, ref in copies.items() if ref not in foreign},
         wake_at=_wake_at(situation, evaluation, counts.last_heard),
         credentials_end=tenant_credentials_valid.expiry_times(infra, tenant),

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 from dpu_operator.kube.errors import ApiError, ClusterError
 from dpu_operator.model.fields import dig, is_ready
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, EVENT, NAMESPACE, SELF_SUBJECT_RULES_REVIEW, kind_of
-from dpu_operator.model.objects import CORDONED, STARTING, Ref
+from dpu_operator.model.objects import CORDONED, FAILED, FINISHED, STARTING, Ref
 
 Refusal = Callable[[str, Ref], ClusterError | None]
 
@@ -316,7 +316,11 @@ def _has_fields(obj, fields):
     if fields == CORDONED:
         return obj["spec"].get("unschedulable")
     if fields == STARTING:
-        return obj["status"].get("phase") == "Pending" and obj["spec"].get("nodeName")
+        return (
+            obj["status"].get("phase") == "Pending" and obj["spec"].get("nodeName") and not obj["status"].get("podIP")
+        )
+    if fields in (FAILED, FINISHED):
+        return dig(obj, "status", "phase") in (("Failed",) if fields == FAILED else ("Failed", "Succeeded"))
     if fields and fields.startswith("spec.hostNetwork="):
         return obj["spec"].get("hostNetwork", False) == fields.startswith("spec.hostNetwork=true")
     return True

@@ -173,6 +173,18 @@ spec:
           DPU {{ $labels.dpu }} of {{ $labels.resource }} rebooted while pods ran on its host. They have no network
           until they are recreated. `dpu-operator explain {{ $labels.dpu }}` shows how many, and how to recreate them.
         runbook: docs/troubleshooting.md#hostpodsconnected
+    - alert: DPUHostPodsStuck
+      expr: |
+        max by (namespace, resource, dpu) (dpu_operator_dpu_unwell{reason=~"PodsStuck|WorkloadStuck"})
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: New pods on a host get no network from its DPU.
+        description: |
+          DPU {{ $labels.dpu }} of {{ $labels.resource }} looks ready, but does not connect new pods on its host.
+          `dpu-operator explain {{ $labels.dpu }}` names them, and shows the remedy.
+        runbook: docs/troubleshooting.md#hostpodsconnected
     - alert: DPUHostsLackSpareFunctions
       expr: |
         min by (namespace, resource) (dpu_operator_spare_virtual_functions) < 0

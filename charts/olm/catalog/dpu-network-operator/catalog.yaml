@@ -189,8 +189,9 @@ properties:
           - urn:alm:descriptor:com.tectonic.ui:select:Enabled
           - urn:alm:descriptor:com.tectonic.ui:select:Disabled
           description: recreatePods controls whether pods that lost their network in a reboot of their host's DPU are evicted,
-            so that their controllers recreate them. One of Enabled and Disabled; the default is Disabled. The tenant's kubeconfig
-            needs the same permissions as for drainHosts.
+            so that their controllers recreate them. It also deletes the replicas that a kubelet has rejected, if they still
+            hold a virtual function. One of Enabled and Disabled; the default is Disabled. The tenant's kubeconfig needs the
+            same permissions as for drainHosts.
         - path: maintenance.taintHosts
           displayName: Keep new pods off a host whose DPU is down
           x-descriptors:

@@ -304,8 +304,8 @@ class ResourceWatches:
                 self.tenant.want_host_ovnkube_pods()
             if plan.polls_leases:
                 self.tenant.leases.start()
-            if plan.has_hosts and self.tenant.link.state is LinkState.UP:
-                self._starting_pods.want(self.tenant.access)
+        reachable = self.tenant.access if self.tenant and self.tenant.link.state is LinkState.UP else None
+        self._starting_pods.want(reachable if plan.has_hosts else None, plan.suspected_hosts)
 
     @property
     def _infra_settled(self) -> bool:
@@ -395,7 +395,9 @@ class ResourceWatches:
             networks=now.networks if self.tenant.attachments.settled else before.networks,
             drain_permissions=dataclasses.replace(reviewed, refusal=self.rejections.of(HostWrite.CORDON)),
             taint_permission=TaintPermission(self.rejections.of(HostWrite.TAINT)),
-            starting_pods=self._starting_pods.found,
+            starting_pods=self._starting_pods.overdue,
+            stuck_pods=self._starting_pods.stuck,
+            finished_pods=self._starting_pods.finished,
         )
 
     async def infra_cluster(self, *, list_gates: bool = False) -> InfraCluster:

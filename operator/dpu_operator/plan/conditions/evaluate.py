@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 from dpu_operator.model.clusters import Evaluated, Visibility
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
@@ -25,6 +26,7 @@ from dpu_operator.plan.conditions import (
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.health import drains, host_pods, mapping, records
 from dpu_operator.plan.health.findings import Findings
+from dpu_operator.plan.health.stuck_pods import StuckPods
 from dpu_operator.plan.maintenance import taints as host_taints
 from dpu_operator.plan.maintenance.taints import Taints
 
@@ -100,8 +102,24 @@ def _drains(situation: Situation) -> dict[str, Fact]:
     return drains.facts(situation.tenant, situation.maintenance, infra.now, overdue=overdue)
 
 
+def _pod_facts(situation: Situation) -> dict[str, Fact]:
+    """Return one fact for each DPU. A reboot's comes first, unless new pods would get no network either."""
+    facts = host_pods.after_reboots(situation.tenant, situation.reboots)
+    stuck_pods = StuckPods(situation.infra, situation.tenant)
+    hosts = situation.mapping.tenant_nodes
+    for dpu in map(name_of, situation.members):
+        fact = stuck_pods.fact(dpu, situation.services.get(hosts.get(dpu, "")))
+        if fact is None:
+            continue
+        # A finished pod may be what keeps a rebooted DPU from serving.
+        if dpu not in facts or fact.reason == Reason.PODS_STUCK or facts[dpu].reason == Reason.WAITING_FOR_DPU:
+            facts[dpu] = fact
+    return facts
+
+
 def _findings(situation: Situation, drain_facts: dict[str, Fact]) -> Findings:
-    infra, tenant, reboots = situation.infra, situation.tenant, situation.reboots
+    infra = situation.infra
+    reboots = situation.reboots
     common = []
     problem = tenant_credentials_valid.dpu_credential_problem(infra, situation.wanted.identity.method)
     if problem and problem.status is Truth.FALSE:
@@ -116,7 +134,7 @@ def _findings(situation: Situation, drain_facts: dict[str, Fact]) -> Findings:
     return Findings(
         mapping=mapping.findings(infra, situation.members, situation.mapping, situation.wanted.problems),
         drains=drain_facts,
-        pods=host_pods.after_reboots(tenant, reboots),
+        pods=_pod_facts(situation),
         common=tuple(common),
         hosts_without_dpu=situation.hosts_without_dpu,
     )

@@ -9,15 +9,16 @@ from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.plan.health.host_pods import NAMED
 
 TYPE = "HostPodsConnected"
-"""True if no pod has lost its network in a reboot of its host's DPU. Present only if the agents report their boot, and
-the operator may read the tenant's pods."""
+"""True if no pod has lost its network in a reboot of its host's DPU, or is stuck without one. Present only if the
+operator may read the tenant's pods, and the agents report their boot or a pod is affected."""
+_LAST = (Reason.WAITING_FOR_DPU, Reason.FINISHED_PODS)
+"""Reasons that must not hide another one of the same state."""
 
 
 def condition(records: Evaluated[Health]) -> Condition:
     """Report the host whose pods are worst off, with its remedy, and name the other hosts in the same state."""
     facts = [(record.host, fact) for record in records if (fact := record.fact(Subject.PODS))]
-    # Pods that the operator is recreating come before those that wait for their DPU.
-    first = worst(sorted((fact for _, fact in facts), key=lambda fact: fact.reason == Reason.WAITING_FOR_DPU))
+    first = worst(sorted((fact for _, fact in facts), key=lambda fact: fact.reason in _LAST))
     if first is None:
         return Condition(TYPE, Truth.TRUE, Reason.CONNECTED, "No pod has lost its network in a reboot of a DPU.")
     reason = known_reason(first.reason)

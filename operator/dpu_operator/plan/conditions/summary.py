@@ -25,6 +25,7 @@ WARNINGS = (
     Reason.TOO_FEW_NODES,
     Reason.DPU_TAINT_MISSING,
     Reason.PODS_ON_DPUS,
+    Reason.FINISHED_PODS,
 )
 """An administrator has to act, but the hosts are still served. Any other problem comes first."""
 
@@ -53,6 +54,7 @@ def summary(
     persistent = by_priority(each for each in failing if _is_persistent(each, before, now, records))
     degraded = _first_of("Degraded", persistent, Reason.AS_EXPECTED, "No lasting problem is known.")
     unhealthy = [cause for record in records if (cause := record.cause) and cause.state is State.UNHEALTHY]
+    unhealthy.sort(key=lambda cause: cause.reason in WARNINGS)
     if unhealthy and degraded.reason in (Reason.AS_EXPECTED, *WARNINGS):
         # No other condition covers hosts, or a DPU's Node on its own.
         others = f" `dpu-operator status --unwell` lists {counted(len(unhealthy) - 1, 'other')}." * (len(unhealthy) > 1)

@@ -6,7 +6,8 @@ from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.reasons import Reason
 
 HARMLESS_TO_TRAFFIC = (
-    Reason.INFRA_OVNKUBE_ON_DPU, Reason.NODE_VARIABLE_UNKNOWN, Reason.NODE_VARIABLE_REFUSED, Reason.AGENT_SILENT
+    Reason.INFRA_OVNKUBE_ON_DPU, Reason.NODE_VARIABLE_UNKNOWN, Reason.NODE_VARIABLE_REFUSED, Reason.AGENT_SILENT,
+    Reason.FINISHED_PODS,
 )  # fmt: skip
 """Problems of a DPU that may well serve its host. They explain no other problem."""
 _ON_HOST = (Subject.LEASE, Subject.HOST_OVNKUBE, Subject.HOST)

@@ -10,6 +10,7 @@ from dpu_operator.model.leases import ALWAYS_SINCE
 from dpu_operator.model.service import DpuService, Evidence, Service
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health.host_ovnkube import HostOvnKubes
+from dpu_operator.plan.health.stuck_pods import StuckPods
 from dpu_operator.plan.maintenance.host_drains import retired
 from dpu_operator.plan.maintenance.pods import is_terminating
 from dpu_operator.plan.node_index import indexed
@@ -46,6 +47,7 @@ class DpuServices:
         self._pods = {text_at(pod, "spec", "nodeName"): pod for pod in infra.pods}
         self._retired = retired(infra)
         self._host_ovnkubes = HostOvnKubes(tenant, infra.now)
+        self._stuck_pods = StuckPods(infra, tenant)
         self._are_leases_known = tenant.leases.read_at is not None or not may_have_leases(infra.config)
 
         daemon_set = infra.live.get(daemon_set_ref(infra.namespace), {})
@@ -97,6 +99,8 @@ class DpuServices:
             return evidence
         if has_reported_fault:
             return Evidence.UNREAD  # only the agent can show that the fault is over
+        if self._stuck_pods.show_fault(host, name_of(node)):
+            return Evidence.PODS_STUCK
         return Evidence.HOST_OVNKUBE_DOWN if self._host_ovnkubes.is_down(host) else evidence
 
     def _has_current_report(self, node: Obj) -> bool:

@@ -5,14 +5,12 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.fields import (
-    condition,
     dig,
     full_name,
     labels_of,
     list_at,
     map_at,
     name_of,
-    parse_time,
     text_at,
 )
 from dpu_operator.model.health import Fact, State, Subject
@@ -21,15 +19,14 @@ from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
+from dpu_operator.plan.health.pod_connections import is_overdue
 from dpu_operator.plan.maintenance.pods import is_terminating
 from dpu_operator.plan.maintenance.reboots import EVICT, Rebooted, Reboots, is_device, is_hosts_ovnkube, is_recreatable
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 
 NAMED = 20
 """The most pods or hosts that one message names."""
-_START_TIME = dt.timedelta(minutes=2)
-"""Other pods start within this time, unless they wait for their image."""
-_APPLY = "Ask the tenant's administrator to apply the output of `dpu-operator tenant-rbac --maintenance`."
+GRANT_EVICTIONS = "Ask the tenant's administrator to apply the output of `dpu-operator tenant-rbac --maintenance`."
 
 
 def after_reboots(tenant: TenantCluster, reboots: Reboots | None) -> dict[str, Fact]:
@@ -45,7 +42,7 @@ def not_observable(reboots: Reboots | None) -> Fact | None:
         return None
     if reboots.hidden:
         message = "The tenant's kubeconfig may not read pods, so none is recreated."
-        return Fact(Subject.PODS, State.UNKNOWN, message, Reason.DRAIN_NOT_PERMITTED, _APPLY)
+        return Fact(Subject.PODS, State.UNKNOWN, message, Reason.DRAIN_NOT_PERMITTED, GRANT_EVICTIONS)
     if not reboots.reported:
         message, remedy = "No agent has reported when its DPU booted.", "Wait for the agents, or upgrade them."
         return Fact(Subject.PODS, State.UNKNOWN, message, Reason.NOT_OBSERVED_YET, remedy)
@@ -73,8 +70,7 @@ def _lacks_function(pod: Obj, now: dt.datetime) -> bool:
         or any(is_device(name) for each in requests for name in each)
     ):
         return False
-    since = parse_time(text_at(condition(pod, "PodScheduled"), "lastTransitionTime"))
-    return since is not None and now - since > _START_TIME
+    return is_overdue(pod, now)
 
 
 def _without_function(host: str, pods: Sequence[Obj]) -> Fact:
@@ -103,7 +99,7 @@ def _lost(host: Rebooted, tenant: TenantCluster, reboots: Reboots) -> Fact:
         return Fact(Subject.PODS, State.CHANGING, message, Reason.WAITING_FOR_DPU)
     reason, obstacle = Reason.NETWORK_LOST, ""
     if reboots.recreate and EVICT in (tenant.drain_permissions.missing or ()):
-        reason, obstacle = Reason.DRAIN_NOT_PERMITTED, f"The operator may not evict them. {_APPLY}"
+        reason, obstacle = Reason.DRAIN_NOT_PERMITTED, f"The operator may not evict them. {GRANT_EVICTIONS}"
     elif reboots.recreate and not (obstacle := _eviction_obstacle(host, tenant)):
         return Fact(Subject.PODS, State.CHANGING, f"{loss} The operator recreates them.", Reason.RECREATING_PODS)
     return Fact(Subject.PODS, State.UNHEALTHY, f"{loss} {obstacle}".strip(), reason, _remedy(host.lost))
@@ -128,7 +124,8 @@ def _remedy(lost: Sequence[Obj]) -> str:
     """
     # The host's ovnkube goes first: until it has restarted, the kubelet's probes reach no pod.
     recreated = sorted(filter(is_recreatable, lost), key=lambda pod: not is_hosts_ovnkube(pod))
-    parts = [f"Run in the tenant: `{_delete_command(recreated[:NAMED])}`."] if recreated else []
+    named = [(text_at(pod, "metadata", "namespace"), name_of(pod)) for pod in recreated[:NAMED]]
+    parts = [f"Run in the tenant: `{delete_command(named)}`."] if recreated else []
     if len(recreated) > NAMED:
         parts.append("This message then names the next pods.")
     if alone := [full_name(pod) for pod in lost if not is_recreatable(pod)]:
@@ -139,10 +136,11 @@ def _remedy(lost: Sequence[Obj]) -> str:
     return " ".join(parts)
 
 
-def _delete_command(pods: Iterable[Obj]) -> str:
+def delete_command(pods: Iterable[tuple[str, str]]) -> str:
+    """Return the command that deletes these pods, each given by its namespace and name."""
     namespaces: dict[str, list[str]] = {}
-    for pod in pods:
-        namespaces.setdefault(text_at(pod, "metadata", "namespace"), []).append(name_of(pod))
+    for namespace, name in pods:
+        namespaces.setdefault(namespace, []).append(name)
     return " && ".join(
         f"kubectl delete pod -n {quoted(each)} {' '.join(map(quoted, names))}" for each, names in namespaces.items()
     )

@@ -126,7 +126,7 @@ class _Evaluator:
             self._host_ovnkubes.fact(host_node, pod) if self._hosts.needs_host_ovnkube(host) else None,
             host_fact,
             drain,
-            self._findings.pods.get(dpu) or self._without_function.get(host) or self._common.get(Subject.PODS),
+            self._host_pods(dpu, host),
         )
         seen = evidence.Observed(
             now=self._infra.now,
@@ -150,6 +150,12 @@ class _Evaluator:
         if self._tenant.link.state is not LinkState.UP:
             return HostService(host, DpuService(Evidence.UNREAD))
         return self._services.get(host) or service.of_ordinary_node(self._hosts.node(host), self._infra.now)
+
+    def _host_pods(self, dpu: str, host: str) -> Fact | None:
+        found = self._findings.pods.get(dpu)
+        if found and found.reason != Reason.FINISHED_PODS:
+            return found
+        return self._without_function.get(host) or found or self._common.get(Subject.PODS)
 
     def _node(self, node: Obj) -> Fact:
         dpu = name_of(node)

@@ -25,6 +25,8 @@ _IGNORED_TENANT_FIELDS = (
     "workloads",
     "host_pods",
     "starting_pods",
+    "stuck_pods",
+    "finished_pods",
     "drain_permissions",
     "taint_permission",
     "maintenances",

@@ -12,6 +12,7 @@ from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.health import Health
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.conditions.situation import Situation
+from dpu_operator.plan.health import stuck_pods
 from dpu_operator.plan.maintenance.cases import held_for
 from dpu_operator.plan.maintenance.taints import tainted_by
 from dpu_operator.plan.node_index import Nodes, indexed
@@ -47,9 +48,11 @@ class Selection:
     def of(self, infra: InfraCluster, tenant: TenantCluster, changes: Changes) -> tuple[InfraCluster, TenantCluster]:
         """Reduce a later snapshot to the DPUs that need evaluating. It must have the same nodes in the same order."""
         hosts = {*self._marked, *self._without_dpu, *tenant.host_pods, *_node_names(tenant.starting_pods)}
+        hosts |= {pod.host for pod in tenant.stuck_pods or ()} | {pod.host for pod in tenant.finished_pods or ()}
         hosts |= tenant.leases.expired | tenant.leases.revived
         hosts |= {change.name for change in changes.tenant_nodes}
         dpus = self._busy | {change.name for change in changes.nodes if change.name in self.at_rest}
+        dpus |= stuck_pods.remembered(infra, tenant).keys() & self.at_rest
         dpus |= _node_names(
             pod for change in (*changes.pods, *changes.gate_pods) for pod in (change.before, change.after)
         )

@@ -15,12 +15,14 @@ from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of, parse_time
 from dpu_operator.model.leases import DURATION_LIMIT, HostLeases
-from dpu_operator.observe.scope import host_pod, tenant_node
+from dpu_operator.observe.scope import host_pod, polled_pod, tenant_node
+from dpu_operator.plan.health.pod_connections import START_TIME, Waits, as_finished
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.plan.pods import rollout, symptoms
 from dpu_shared import node_report
 from tests.unit.operator.plan.test_scale import lines_run, planned
+from tests.unit.operator.waiting_pods import rejected, waiting
 from tools.bench.worlds import worlds
 
 EARLIER = "2026-05-20T10:00:00Z"
@@ -67,7 +69,11 @@ def _busy():
     data = {
         "objects": {key.name: seen.object for key, seen in tenant.objects.items() if seen.object},
         "nodes": list(tenant.nodes),
-        "pods": [pod(f"host-{number}") for number in range(3)],
+        "pods": [
+            *(pod(f"host-{number}") for number in range(3)),
+            waiting("a", host="host-1"),
+            rejected("b", host="host-2"),
+        ],
         "lease": {"spec": {"leaseDurationSeconds": 40, "renewTime": EARLIER}},
         "maintenance": maintenance("host-0"),
     }
@@ -82,7 +88,9 @@ def tenant_data():
 def observed(data):
     """Return both clusters as the watches would keep them."""
     infra, tenant, _ = _busy()
-    drained, rebooted, starting = map(host_pod, data["pods"])
+    drained, rebooted, starting = map(host_pod, data["pods"][:3])
+    polled = list(map(polled_pod, data["pods"][3:]))
+    waits = Waits(infra.now).after(polled, infra.now).after(polled, infra.now + START_TIME)
     return infra, dataclasses.replace(
         tenant,
         objects={**tenant.objects, **{TenantKey[k]: Seen(Visibility.PRESENT, v) for k, v in data["objects"].items()}},
@@ -90,6 +98,8 @@ def observed(data):
         workloads={"host-0": (drained,)},
         host_pods={"host-1": (rebooted,)},
         starting_pods=(starting,),
+        stuck_pods=waits.stuck,
+        finished_pods=tuple(filter(None, map(as_finished, polled))),
         leases=HostLeases({"host-2": data["lease"]}, dt.datetime.now(dt.UTC)),
         maintenances=(data["maintenance"],),
     )

@@ -17,6 +17,7 @@ from tests.unit.operator.commands.hosts.transition.world import SHOP
 from tests.unit.operator.protection.machines import (
     FALSE_ALARMS,
     REAL_FAULTS,
+    STUCK,
     effects,
     is_cordoned,
     is_terminating,
@@ -37,7 +38,7 @@ def fail(site, machine):
     if not (_is_settled(site, machine) and machine.faults <= {"clock ahead"}):
         return None
     has_lease = machine.lease and not machine.faults
-    faults = [each for each in (*REAL_FAULTS, "power", "host's power") if each != "hang" or has_lease]
+    faults = [each for each in (*REAL_FAULTS, STUCK, "power", "host's power") if each != "hang" or has_lease]
     return _fail_for_a_while(site, machine, site.random.choice(faults))
 
 

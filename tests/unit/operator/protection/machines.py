@@ -11,9 +11,11 @@ from dpu_operator.model.kinds import CONFIG_MAP, LEASE, MACHINE_CONFIG, NODE, PO
 from dpu_shared.node_report import REACHED, NodeReport, State
 from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import CONFIG_HASH, SHOP, mac_of, pod
+from tests.unit.operator.waiting_pods import waiting
 from tests.unit.operator.worlds import NOW, TENANT_NAMESPACE
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.hosts import neighbours, workers
+from tools.lab.hosts.pod_functions import DETAILS
 
 BOOT = 120
 OVNKUBE_START = 20
@@ -26,6 +28,10 @@ UNSERVED = "dpu.openshift.io/unserved"
 
 REAL_FAULTS = ("uplink", "power", "crash", "hang")
 """The DPU stops serving the host's pods. A hanging ovnkube stays ready, but renews no Lease."""
+STUCK = "stuck"
+"""ovnkube connects no new pod, but is ready and renews its Lease. Running pods keep their traffic."""
+CNI_TIMEOUT = 120
+SANDBOX_RETRY = 130
 FALSE_ALARMS = ("lost infra", "clock behind", "clock ahead", "agent's DNS", "agent stopped")
 """The evidence is wrong or missing, and the pods keep their traffic."""
 
@@ -66,6 +72,8 @@ class Machine:
         self.ovnkube_ready_at = LONG_AGO
         self.pod_name = ""
         self.host_needs_lease = site.has_leases
+        self.stuck_since = None
+        """When the pods arrived that now wait for the DPU."""
         self._heartbeat = 0
         self._report = None
         self._reported_at = LONG_AGO
@@ -119,7 +127,7 @@ class Machine:
     def starts_pods(self):
         if not (self.host_is_up and self.has_traffic):
             return False
-        return not self.uses_dpu or (self.ovnkube_runs and not self._rejects_pods())
+        return not self.uses_dpu or (self.ovnkube_runs and STUCK not in self.faults and not self._rejects_pods())
 
     def _rejects_pods(self):
         """Follow `CheckStatus` in ovn-kubernetes' pkg/node/dpulease/manager.go."""
@@ -228,6 +236,7 @@ class Machine:
             self.start_host_ovnkube()
         self._set_ready(tenant, own, str(has_plugin))
         self._run_workload()
+        self._run_new_pods()
 
     def _run_daemon(self):
         """Reboot into the configuration that a hand-over or take-back has assigned."""
@@ -247,6 +256,27 @@ class Machine:
                 self.site.tenant.put(pod(f"web-{self.number}", node=self.host))
         elif is_terminating(workload) or "NoExecute" in effects(self.node):
             self.site.tenant.discard(workload)
+
+    def _run_new_pods(self):
+        """Let two workloads wait for a stuck DPU. A closed host gets no further pods."""
+        tenant = self.site.tenant
+        names = [f"{workload}-{self.number}" for workload in ("cart", "search")]
+        is_stuck = STUCK in self.faults and self.uses_dpu
+        if self.stuck_since is None:
+            if not is_stuck or is_cordoned(self.node) or effects(self.node):
+                return
+            self.stuck_since = self.site.time
+        pods = [each for name in names if (each := tenant.find(POD, name, SHOP))]
+        if not is_stuck or any(map(is_terminating, pods)):
+            for each in pods:
+                tenant.discard(each)
+            self.stuck_since = None
+            return
+        attempt, waited = divmod(self.site.time - self.stuck_since, SANDBOX_RETRY)
+        notes = {DETAILS: None} if waited >= CNI_TIMEOUT else {}
+        since = NOW + dt.timedelta(seconds=self.stuck_since)
+        for name in names:
+            tenant.put(waiting(name, host=self.host, since=since, sandbox=str(attempt), annotations=notes))
 
     def _set_ready(self, server, item, status):
         """Return whether the Ready condition of a Node or pod has changed."""

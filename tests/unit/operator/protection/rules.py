@@ -3,7 +3,7 @@
 from collections import defaultdict
 
 from dpu_operator.model.fields import annotations_of, is_ready, name_of
-from tests.unit.operator.protection.machines import LONG_AGO, REAL_FAULTS, effects, is_cordoned
+from tests.unit.operator.protection.machines import LONG_AGO, REAL_FAULTS, STUCK, effects, is_cordoned
 
 NOTICE = 70
 """Seconds that evidence may lag behind the truth: a Lease lasts for 40, and is polled every 20."""
@@ -79,7 +79,14 @@ class Rules:
     def _is_unavailable(self, machine):
         if work_on(machine.node):
             return True
-        return machine.uses_dpu and (is_cordoned(machine.node) or self._since(machine, "starting pods") > NOTICE)
+        is_noticed = min(self._since(machine, "starting pods"), self._since(machine, "stuck unseen")) > NOTICE
+        return machine.uses_dpu and (is_cordoned(machine.node) or is_noticed)
+
+    def _has_overdue_pods(self, machine):
+        """Return whether pods have waited for long enough, in the operator's sight, to show that a DPU is stuck."""
+        if machine.stuck_since is None:
+            return False
+        return self.site.time >= max(machine.stuck_since, self.site.disturbed_at) + SETTLED
 
     def pod_is_replaced(self, machine):
         if self._since(machine, "not starting pods") <= NOTICE:
@@ -113,6 +120,7 @@ class Rules:
                 "not working": not (machine.has_traffic and machine.host_is_up),
                 "starting pods": machine.starts_pods,
                 "not starting pods": not machine.starts_pods,
+                "stuck unseen": STUCK in machine.faults and not self._has_overdue_pods(machine),
                 "faulty": not machine.faults.isdisjoint(REAL_FAULTS),
                 "worked on": work_on(machine.node) or self.site.time < machine.ovnkube_ready_at,
             }
@@ -142,6 +150,8 @@ class Rules:
         if not (is_lasting and machine.uses_dpu and machine.has_agent and len(machine.faults) == 1):
             return
         (fault,) = machine.faults
+        if self._has_overdue_pods(machine):
+            self._require(effects(node), "protection", machine, "is open although its new pods are stuck")
         if fault in CAUSES and (reported := message.partition(f"{machine.host} gets")[2].partition(".")[0]):
             is_true = any(cause in reported for cause in CAUSES[fault])
             self._require(is_true, "cause", machine, f"has the fault {fault}, but gets{reported}")

@@ -3,6 +3,7 @@
 import logging
 import os
 from functools import partial
+from unittest import mock
 
 import pytest
 
@@ -10,9 +11,10 @@ from dpu_operator.model.fields import condition
 from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.commands.hosts.transition.world import prepared_world
 from tests.unit.operator.protection import events
-from tests.unit.operator.protection.machines import FALSE_ALARMS, REAL_FAULTS, effects, is_cordoned
+from tests.unit.operator.protection.machines import FALSE_ALARMS, REAL_FAULTS, STUCK, effects, is_cordoned
 from tests.unit.operator.protection.rules import work_on
 from tests.unit.operator.protection.served_site import running
+from tests.unit.operator.waiting_pods import rejected
 
 SEEDS = int(os.environ.get("DPU_SIMULATION_SEEDS", "4"))
 
@@ -199,3 +201,44 @@ async def test_hosts_of_a_resource_that_is_being_deleted_count(start):
         events.reboot_dpu(site, site.machines[0])
         await site.run(20)
         assert "dpu-host-2" in site.message("HostDrainProceeds")
+
+
+@pytest.mark.exhaustive
+async def test_stuck_pods_close_a_host_until_they_start(start):
+    async with start() as site:
+        machine = site.machines[0]
+
+        def is_closed():
+            return effects(machine.node) == {"NoSchedule"} and "recovering" not in str(machine.node["spec"])
+
+        machine.fail(STUCK)
+        assert not await site.run(120, until=is_closed)
+        assert await site.run(40, until=is_closed)
+        site.after(90, site.stop_operator)  # between two of the kubelet's attempts
+        site.after(90, site.start_operator)
+        site.after(200, partial(events.stop_tenant_api, site, machine))
+        assert not await site.run(700, until=lambda: not is_closed())
+        machine.repair()
+        assert await site.run(100, until=lambda: not effects(machine.node))
+
+
+@pytest.mark.exhaustive
+async def test_stuck_pods_do_not_block_a_rollout(start):
+    async with start() as site:
+        for machine in site.machines:
+            machine.fail(STUCK)
+        await site.run(180)
+        events.upgrade_tenant(site, image_after=0)
+        await site.run(20)
+        assert await site.run(500, until=lambda: all(map(site.pools["tenant-1"].has_current_pod, site.machines)))
+
+
+@pytest.mark.exhaustive
+async def test_rejected_pod_is_evicted_once(start):
+    async with start() as site:
+        site.configure("tenant-1", maintenance={"recreatePods": "Enabled"})
+        site.tenant.put(rejected("old-1"))
+        site.machines[0].fail("crash")
+        with mock.patch.object(site.tenant, "evict", wraps=site.tenant.evict) as evict:
+            await site.run(100)
+        assert [call.args[0].name for call in evict.call_args_list] == ["old-1"]

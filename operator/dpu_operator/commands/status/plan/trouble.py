@@ -32,6 +32,7 @@ _OF_SINGLE_DPUS = frozenset({
     Reason.HOST_NOT_EMPTY, Reason.NETWORK_LOST, Reason.NO_VIRTUAL_FUNCTION, Reason.RECREATING_PODS,
     Reason.WAITING_FOR_DPU, Reason.HOST_WITHOUT_DPU, Reason.HAND_OVER_INCOMPLETE, Reason.HOST_NOT_READY,
     Reason.LEASE_ENDED, Reason.VERIFICATION_FAILED, Reason.HOST_OVNKUBE_NOT_READY, Reason.DPU_CANNOT_REACH_TENANT,
+    Reason.PODS_STUCK, Reason.WORKLOAD_STUCK, Reason.FINISHED_PODS,
 })  # fmt: skip
 """Reasons that affect only some DPUs. The record of each DPU shows whether it is one of them."""
 

@@ -9,6 +9,7 @@ from dpu_operator.model.clusters import DrainPermissions, TenantKey, Visibility
 from dpu_operator.model.fields import is_ready
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import POD_FUNCTIONS, Ref
+from dpu_operator.model.pod_waits import StuckPod
 from dpu_operator.observe.scope import host_ovnkube_pod
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_shared import node_report
@@ -81,6 +82,11 @@ def host_ovnkube_crashes(seen, minutes=60, restarts=1):
     first, *others = (pod(f"dpu-host-{number}") for number in range(3))
     first = merged(first, merged(not_ready_for(minutes), {"status": {"containerStatuses": [container]}}))
     seen.tenant = dataclasses.replace(seen.tenant, host_ovnkube_pods=tuple(map(host_ovnkube_pod, (first, *others))))
+
+
+def pods_stuck(seen, workloads=("web", "db")):
+    stuck = tuple(StuckPod(HOST, "shop", name, name, lacks_default_network=True) for name in workloads)
+    seen.tenant = dataclasses.replace(seen.tenant, stuck_pods=stuck)
 
 
 def no_pod(seen):

@@ -13,6 +13,7 @@ from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Apply, Patch
+from dpu_operator.model.pod_waits import FinishedPod, StuckPod
 from dpu_operator.plan import full_plan, partial_plan, plan
 from dpu_operator.plan.delivery import agent_daemonset
 from dpu_operator.plan.delivery.machineconfig import ref_of
@@ -270,6 +271,12 @@ SINGLE_DPU_CHANGES = {
     ),
     "host is empty": SimulatedClusters.has_pods,
     "host has a pod": lambda sim, n: sim.has_pods(n, workload(n)),
+    "host has stuck pods": lambda sim, n: sim.in_tenant(
+        stuck_pods=tuple(StuckPod(f"host-{n}", "shop", name, name, lacks_default_network=True) for name in "ab")
+    ),
+    "host has a rejected pod": lambda sim, n: sim.in_tenant(
+        finished_pods=(FinishedPod(f"host-{n}", "shop", "a", "a", claims_function=True, is_disposable=True),)
+    ),
     "host has a pod that waits": lambda sim, n: sim.in_tenant(starting_pods=(workload(n),)),
     "drains are forbidden": lambda sim, _: sim.in_tenant(drain_permissions=DrainPermissions(("evict pods",))),
     "host's Lease has expired": lambda sim, n: sim.lease(n, LONG_AGO),

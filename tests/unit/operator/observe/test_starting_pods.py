@@ -1,0 +1,74 @@
+"""The polls of a tenant's pods are few, and survive errors."""
+
+import asyncio
+import contextlib
+
+import pytest
+
+from dpu_operator.kube.budget import OverBudget
+from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.observe.watches import starting_pods
+from tests.unit.operator.server import ApiServer
+from tests.unit.operator.waiting_pods import HOST, rejected
+
+
+@pytest.fixture
+def tenant(monkeypatch):
+    server = ApiServer()
+    server.lists = []
+    server.error = None
+
+    def count(_verb, ref):
+        server.lists.append(ref)
+        return server.error
+
+    server.refuse = count
+    monkeypatch.setattr(starting_pods, "Cluster", lambda *_, **__: contextlib.nullcontext(server))
+    return server
+
+
+@contextlib.asynccontextmanager
+async def polling(tenant):
+    async with contextlib.AsyncExitStack() as stack:
+        poller = starting_pods.StartingPods(lambda: None)
+        stack.push_async_callback(poller.close)
+        poller.want(tenant.access, frozenset())
+        await asyncio.sleep(1)
+        yield poller
+
+
+async def test_hour_at_rest_takes_63_lists(tenant):
+    async with polling(tenant):
+        await asyncio.sleep(3590)
+    assert len(tenant.lists) == 63
+
+
+@pytest.mark.parametrize("others", [0, 100])
+async def test_brief_suspicion_finds_rejected_pods_with_few_lists(tenant, others):
+    async with polling(tenant) as poller:
+        tenant.lists.clear()
+        tenant.put(rejected("web-0"))
+        poller.want(tenant.access, frozenset({HOST, *map(str, range(others))}))
+        poller.want(tenant.access, frozenset())
+        await asyncio.sleep(30)
+        assert [pod.name for pod in poller.finished] == ["web-0"]
+        assert len(tenant.lists) <= 7
+
+
+@pytest.mark.parametrize("error", [ApiError(403, "Forbidden", ""), OverBudget("too large")], ids=["denied", "large"])
+async def test_unreadable_pods_are_retried_rarely(tenant, error):
+    tenant.error = error
+    async with polling(tenant) as poller:
+        await asyncio.sleep(1100)
+        assert poller.stuck == ()
+        assert len(tenant.lists) == 4
+
+
+async def test_outage_makes_the_result_unknown(tenant):
+    async with polling(tenant) as poller:
+        tenant.error = Unreachable("connection refused")
+        await asyncio.sleep(60)
+        assert poller.stuck is None
+        tenant.error = None
+        await asyncio.sleep(60)
+        assert poller.stuck == ()
