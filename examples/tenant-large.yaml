@@ -14,7 +14,7 @@ spec:
     # Empty a host before its DPU reboots, two hosts at a time. Give the DPUs' pool the same maxUnavailable.
     drainHosts: Enabled
     maxUnavailable: 2
-    # Recreate the pods that have lost their network in an unplanned reboot of a DPU.
+    # Replace the pods that a power cut of a host or its DPU has broken.
     recreatePods: Enabled
     # Keep new pods off a host whose DPU is down, and delete its pods after ten minutes, whatever their budgets.
     taintHosts: Enabled

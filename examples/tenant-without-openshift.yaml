@@ -11,6 +11,9 @@ spec:
   nodeKubeConfigFile: tenant-kubeconfig-dpus
   # Reject the deletion of this resource and of its namespace while a host is handed over.
   deletionProtection: Enabled
+  maintenance:
+    # Replace the pods that a power cut of a host or its DPU has broken.
+    recreatePods: Enabled
   hostConfig:
     # The bridge that has the uplink on NVIDIA's operating system.
     bridge: ovsbr1

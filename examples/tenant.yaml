@@ -11,5 +11,6 @@ spec:
   deletionProtection: Enabled                 # no deletion while a host is handed over
   maintenance:
     taintHosts: Enabled                       # no new pods on a host while its DPU is down
+    recreatePods: Enabled                     # replace the pods that a power cut has broken
   hosts:
     names: [dpu-host-0, dpu-host-1, dpu-host-2]

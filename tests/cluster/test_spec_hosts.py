@@ -1,6 +1,7 @@
 """The operator hands hosts over as `spec.hosts` says, with only the permissions that `hosts manifests` prints."""
 
 import dataclasses
+import datetime as dt
 import json
 import re
 import shlex
@@ -166,6 +167,8 @@ def simulated_probes(site, error):
 def test_example_for_git_is_rolled_out_and_stays_in_sync(site, capsys):
     infra, stage, error = site.lab.infra, site.stage, ["timed out"]
     sync = ("--server-side", "--force-conflicts", "-f")
+    for dpu in DPUS:
+        report(stage, dpu, boot_time=dt.datetime.now(dt.UTC))  # recreatePods waits for it
     assert site.command("preview", "-f", str(GIT / "infra/ovnkubeconfig.yaml")) == 0
     assert [line.split()[:2] for line in capsys.readouterr().out.splitlines()[1:]] == [
         [FIRST, "HandOver"],

@@ -20,6 +20,7 @@ class Agent:
 
     def __init__(self, folder, boot):
         self._boot = boot
+        self._booted_at = dt.datetime.now(dt.UTC)
         self._bench = fakes.Bench(folder, replace(worlds.first_boot(), boot_id=boot))
         self._reported = None
 
@@ -29,7 +30,7 @@ class Agent:
         if snapshot.verdict != self._reported:
             report = node_report(snapshot, snapshot.verdict, dt.datetime.now(dt.UTC))
             # All cards of the model have the same addresses.
-            report = replace(report, version=SIMULATED_AGENT, host_pf_macs=())
+            report = replace(report, version=SIMULATED_AGENT, host_pf_macs=(), boot_time=self._booted_at)
             admin.patch("v1/Node", name_of(node), {"metadata": {"annotations": report.to_annotations()}})
             self._reported = snapshot.verdict
 

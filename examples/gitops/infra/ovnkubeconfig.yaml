@@ -18,6 +18,8 @@ spec:
   maintenance:
     # A host gets no new pods while its DPU is down.
     taintHosts: Enabled
+    # Replace the pods that a power cut of a host or its DPU has broken.
+    recreatePods: Enabled
   hosts:
     # To add a host, add its name.
     names:
