@@ -54,7 +54,8 @@ class _Access(NamedTuple):
     server: str
     ca: str
     pair: str
-    token: str = ""
+    login: str = ""
+    """The token, if any."""
     server_name: str = ""
     proxy: str = ""
 
@@ -100,7 +101,7 @@ def _read_kubeconfig(folder: Path) -> _Access:
         server=cluster["server"],
         ca=_decode(cluster.get("certificate-authority-data", "")),
         pair="\n".join(_decode(user[key]) for key in ("client-certificate-data", "client-key-data") if key in user),
-        token=_read(folder / "token") if "tokenFile" in user else "",
+        login=_read(folder / "token") if "tokenFile" in user else "",
         server_name=cluster.get("tls-server-name", ""),
         proxy=cluster.get("proxy-url", ""),
     )
@@ -118,7 +119,7 @@ def _get(access: _Access, path: str) -> int:
     server = urlsplit(access.server)
     host = server.hostname or ""
     context = _tls_context(access)
-    headers = {"Authorization": f"Bearer {access.token}"} if access.token else {}
+    headers = _header("Authorization", "Bearer", access.login) if access.login else {}
     with contextlib.closing(_connection(host, server.port or 443, access.proxy)) as connection:
         connection.connect()
         # HTTPSConnection can't verify another name than the one that it connects to.
@@ -137,10 +138,14 @@ def _connection(host: str, port: int, proxy_url: str) -> http.client.HTTPConnect
     headers = {}
     if proxy.username:
         login = unquote(f"{proxy.username}:{proxy.password or ''}")
-        headers["Proxy-Authorization"] = f"Basic {base64.b64encode(login.encode()).decode()}"
+        headers = _header("Proxy-Authorization", "Basic", base64.b64encode(login.encode()).decode())
     connection = http.client.HTTPConnection(proxy.hostname or "", proxy.port or 80, timeout=_TIMEOUT_SECONDS)
     connection.set_tunnel(host, port, headers)
     return connection
+
+
+def _header(name: str, scheme: str, value: str) -> "dict[str, str]":
+    return {name: f"{scheme} {value}"}
 
 
 def _tls_context(access: _Access) -> ssl.SSLContext:
