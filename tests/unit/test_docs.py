@@ -23,6 +23,7 @@ from dpu_operator.plan.conditions import tenant_credentials_valid as credentials
 from dpu_operator.plan.delivery import agent_daemonset
 from dpu_operator.plan.nodes import overrides, variables
 from dpu_operator.plan.ovnkube import tenant_copies
+from dpu_operator.plan.ovnkube.script_map import scripts_name
 from dpu_operator.plan.pods import waiting
 from dpu_operator.plan.tenant import topology
 from dpu_operator.plan.tenant.topology import Topology
@@ -272,7 +273,7 @@ def test_each_condition_has_a_file_of_its_name(rendered):
 def test_object_table_matches_rendered_objects(rendered):
     documented = set()
     for _, names, _ in rows(page("objects.md")):
-        documented |= set(re.findall(r"(\w+) `([^`]+)`", names))
+        documented |= set(re.findall(r"(\w+) `([^`]+)`", names.replace("ovnkube-node-scripts-<hash>", scripts_name())))
     made = {(obj["kind"], obj["metadata"]["name"].replace("-dpu-dpu-", "-<pool>-dpu-")) for obj in rendered["objects"]}
     copies = {tenant_copies.copy_ref(key, "x") for kind in Topology for key in tenant_copies.required(kind)}
     elsewhere = {("DaemonSet", agent_daemonset.NAME)}  # in place of the MachineConfig

@@ -102,4 +102,5 @@ def test_long_wait_passes_the_probe_and_ends_with_a_restart(box):
         eventually(lambda: box.run(*box.script("probe.sh", "ovnkube-alive"))[0] == 0, "the probe to pass")
         deliver(box, requested)
     assert box.calls("ovnkube") == []
+    del box.env["LONG_WAIT_SECONDS"]  # the switch watcher's start would count as another long wait
     assert (box.run()[0], len(box.calls("ovnkube"))) == (0, 1)
