@@ -211,6 +211,17 @@ external_id() {
   ovs-vsctl --timeout=15 --if-exists get Open_vSwitch . "external_ids:$1" | tr -d '"' || true
 }
 
+# Replace this shell with the image's Python. Every release of OpenShift runs platform-python in this image itself
+# (cluster-network-operator, bindata/network/ovn-kubernetes, the manifests for IPsec).
+exec_python() {
+  local python
+  if ! python=$(command -v python3 || command -v /usr/libexec/platform-python); then
+    log "The ovnkube image has no python3." >&2
+    exit 1
+  fi
+  exec "${python}" -BES "$@"
+}
+
 # Retry a command a given number of times, with a pause between attempts.
 retry() {
   local tries=$1

@@ -8,19 +8,12 @@ gateway_setting() {
   sed -n "s/^ *$1 *= *\"\{0,1\}\([^\" ]*\).*/\1/p" "${OVNKUBE_CONF}" 2>/dev/null | tail -n 1 || true
 }
 
-# Every release of OpenShift runs platform-python in this image itself (cluster-network-operator,
-# bindata/network/ovn-kubernetes, the manifests for IPsec).
 run_watcher() {
-  local python
-  if ! python=$(command -v python3 || command -v /usr/libexec/platform-python); then
-    log "The ovnkube image has no python3." >&2
-    exit 1
-  fi
   GATEWAY=${1:-$(gateway_setting interface)}
   GATEWAY_VLANID=${GATEWAY_VLANID:-$(gateway_setting vlan-id)}
   export GATEWAY GATEWAY_VLANID FAILURE METRICS_PORT NOT_READY RETRY_SECONDS RUN_OVN SYS_NET
   # The folder of the scripts is the watcher's package.
-  cd "${HERE}/.." && exec "${python}" -BES -m "${HERE##*/}"
+  cd "${HERE}/.." && exec_python -m "${HERE##*/}"
 }
 
 may_start() {
@@ -39,6 +32,4 @@ prepare_switch() {
   exec {WATCHER}< <(run_watcher "$1")
   await may_start
   restart_after_wait "The host has its port and its virtual functions."
-  # shellcheck disable=SC2034 # used by lib.sh
-  NEEDS_RESTART=has_watcher_exited
 }

@@ -16,7 +16,7 @@ fi
 ACCESS_DIR=${ACCESS_FILES[0]%/*}
 
 test_access() {
-  "$(command -v python3 || echo /usr/libexec/platform-python)" -BIS "${HERE}/tenant_access.py" "$@"
+  (exec_python "${HERE}/tenant_access.py" "$@")
 }
 
 access_checksum() {
