@@ -41,6 +41,7 @@ WITHOUT_SCHEMA = {
     "Ignition": "append compression contents dropins enabled files ignition mask overwrite passwd storage "
     "systemd units",
     "CNI": "plugins uplink",
+    "ovnkube's annotations and ports": "sandbox sandboxId",
     "tokens and their keys": "keys kid serviceaccount",
     "OpenShift's annotations": "temporary",
     "our own data": "agent app cause ovnkube since tested",
