@@ -3,13 +3,14 @@
 It keeps no state of its own, and needs only a few methods of `Client`, so the unit tests run it on objects in memory.
 """
 
+import functools
 import itertools
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from tools.lab.cluster import daemon_rules, mco, mco_rules
 from tools.lab.cluster.client import Client, Object, annotations_of, is_ready, name_of, namespace_of
-from tools.lab.hosts import cards, ovnkube, pod_functions, sriov_operator
+from tools.lab.hosts import cards, multus, ovnkube, pod_functions, sriov_operator
 from tools.lab.hosts.workers import NETWORK_LABEL, daemon_set_pod
 from tools.lab.kubelets import faults, kubelet
 from tools.lab.tenant.tenant import NAMESPACE
@@ -106,21 +107,20 @@ def _has_management_functions(tenant: Client, devices: dict[str, str]) -> bool:
 def _run_workloads(tenant: Client, node: Object, *, has_network: bool, dpu_pod: Object | None = None) -> None:
     """Start the scheduled pods. On a host, one without a virtual function gets no network (cni/cni.go)."""
     pods = tenant.list("v1/Pod", fields=f"spec.nodeName={name_of(node)}")
+    is_host = NETWORK_LABEL in node["metadata"]["labels"]
+    find_attachment = functools.partial(tenant.find, "k8s.cni.cncf.io/v1/NetworkAttachmentDefinition")
     pod_functions.disconnect_completed(tenant, pods)
     for pod in itertools.filterfalse(kubelet.has_ended, pods):
         if is_ready(pod) or pod["metadata"].get("labels", {}).get("app") in (FULL, ON_HOST, sriov_operator.PLUGIN):
             continue
-        requests = (each.get("resources", {}).get("requests", {}) for each in pod["spec"]["containers"])
-        lacks_function = NETWORK_LABEL in node["metadata"]["labels"] and not any(
-            "openshift.io/podvf" in each for each in requests
-        )
         if pod["spec"].get("hostNetwork"):
             kubelet.report_pod(tenant, pod, None)
-        elif has_network and not lacks_function:
+        elif is_host and (error := multus.sandbox_error(pod, find_attachment)):
+            kubelet.report_pod(tenant, pod, kubelet.Failure(error))
+        elif has_network:
             kubelet.report_pod(tenant, pod, pod_functions.connect(tenant, pod, pods, dpu_pod) if dpu_pod else None)
         else:
-            cause = "device ID must be provided" if lacks_function else "the node has no pod network"
-            kubelet.report_pod(tenant, pod, kubelet.Failure(cause))
+            kubelet.report_pod(tenant, pod, kubelet.Failure("the node has no pod network"))
 
 
 def _dpu_pods(infra: Client) -> Iterator[_DpuPod]:
