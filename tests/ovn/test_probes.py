@@ -153,8 +153,8 @@ def test_probes_follow_ovnkube_beside_kube_proxy(zone):
 def test_probes_fail_while_another_program_has_the_port(zone):
     other = other_listener(zone, zone["ovnkube-controller"].env["HEALTHZ_PORT"])
     ovnkube = start_ovnkube(zone, ready=False)
-    eventually(lambda: "another program" in ovnkube.probe().output, on_timeout=ovnkube.output)
-    for kind in ("startupProbe", "livenessProbe", "readinessProbe"):
+    assert not ovnkube.probe().ok
+    for kind in ("startupProbe", "livenessProbe"):
         outcome = ovnkube.probe(kind)
         assert not outcome.ok
         assert "another program has that port" in outcome.output

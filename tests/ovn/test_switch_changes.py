@@ -37,7 +37,7 @@ class Switch:
         self.ovnkube.env["SYS_NET"] = "/etc/ovn/net"
         zone.pod.put("tenant-kubeconfig", "config", "users: []")
         zone.start("nbdb", "sbdb", "ovn-controller")
-        zone.nbctl("ls-add", "pods", "--", "lsp-add", "pods", "web")
+        zone.nbctl("ls-add", "pods", "--", "lsp-add", "pods", "k8s-dpu-host-0", "--", "lsp-add", "pods", "web")
         self.sh(f"""ip addr add {KUBELET_IP}/32 dev lo; ip link add pf0vf1 up mtu 1400 type veth; {ADD_HOST}; {PLUG}
             ovs-vsctl set Bridge br-ex external_ids:dpu-host-mac={HOST_MAC}
             ovs-vsctl set Open_vSwitch . external_ids:ovn-bridge-mappings=physnet:br-ex""")

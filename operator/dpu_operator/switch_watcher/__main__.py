@@ -5,7 +5,7 @@
 | a line on standard output | ovnkube may start |
 | its exit | ovnkube has to restart |
 | the file `NOT_READY` | the readiness probe prints it and fails |
-| the file `FAILURE` | the container exits with this error, which the operator reports |
+| the file `FAILURE` | the exit is intended. Unless the file is empty, the container fails with this error |
 """
 
 import contextlib

@@ -62,7 +62,16 @@ def _has_ovnkube_started() -> bool:
         return False
     finally:
         connection.close()
-    return found is not None and float(found[1]) > 0
+    return found is not None and float(found[1]) > 0 and _passes_liveness_probe()
+
+
+def _passes_liveness_probe() -> bool:
+    """The infra cluster's own ovnkube may still have the port of the metrics. The probe checks who responds."""
+    try:
+        run("bash", str(Path(__file__).with_name("probe.sh")), "ovnkube-alive")
+    except ProgramError:
+        return False
+    return True
 
 
 def _read_functions() -> Dict[str, str]:

@@ -58,6 +58,9 @@ def plan_pass(options: WatcherOptions, memory: WatcherMemory, state: SwitchState
         return SwitchPlan(memory._replace(sightings={}), problem=problem)
     if not memory.may_start:
         return _plan_start(options, state, state.bridge)
+    if f"k8s-{options.tenant_node}" not in (state.logical_ports or {}):
+        # A database without even the management port is new, and says nothing about the pods.
+        state = state._replace(logical_ports=None)
     return _plan_run(options, memory, state, state.bridge)
 
 

@@ -25,6 +25,8 @@ from .model import (
     WatcherMemory,
 )
 
+_MANAGEMENT_PORT = "ovn-k8s-mp0"
+
 
 def find_abandoned(state: SwitchState) -> List[ReleasePort]:
     """Return a step for the port of each pod that has finished.
@@ -40,7 +42,7 @@ def find_abandoned(state: SwitchState) -> List[ReleasePort]:
     steps = []
     for name, port in state.ports.items():
         is_of_pod = bool(port.sandbox) and port.iface_id != RELEASED
-        # A new database is empty until ovnkube has filled it, while the flows may still work.
+        # ovnkube may still be filling a new database, while the earlier flows work.
         may_have_traffic = port.is_installed and not state.has_started
         if is_of_pod and port.iface_id not in state.logical_ports and not may_have_traffic:
             steps.append(ReleasePort(name, port))
@@ -54,6 +56,8 @@ def delete_released(state: SwitchState) -> List[DeleteReleasedPort]:
 
 def find_damage(memory: WatcherMemory, state: SwitchState) -> List[SwitchChange]:
     """Return what has happened to ports that are still needed, and that only a restart of ovnkube would repair."""
+    if not state.has_started:
+        return []  # it is still setting up the ports
     changes = []
     for name, known in memory.known.items():
         damage = "" if _has_ended(name, known, state) else _describe_damage(name, known, state)
@@ -62,12 +66,12 @@ def find_damage(memory: WatcherMemory, state: SwitchState) -> List[SwitchChange]
 
     # After a reboot of the host, the management port returns under its original name. Up to 4.22, an ovnkube that found
     # it renamed at its start does not notice (node/managementport/port_dpu_linux.go, checkRepresentorPortHealth).
-    for name, port in state.ports.items():
-        if name not in state.netdevs and port.original_name in state.netdevs:
-            changes.append(SwitchChange(f"{name} now has the name {port.original_name}."))
+    management = state.ports.get(_MANAGEMENT_PORT)
+    if management and _MANAGEMENT_PORT not in state.netdevs and management.original_name in state.netdevs:
+        changes.append(SwitchChange(f"{_MANAGEMENT_PORT} now has the name {management.original_name}."))
 
     for name, port in memory.released.items():
-        if state.has_started and _is_needed(port, state) and not _is_plugged(port, state):
+        if _is_needed(port, state) and not _is_plugged(port, state):
             changes.append(SwitchChange(f"{name} was released, but {port.iface_id} needs it again.", port.sandbox))
     return changes
 
@@ -78,7 +82,7 @@ def remember(memory: WatcherMemory, state: SwitchState, releases: Sequence[Relea
     working = {
         name: KnownPort(port, state.netdevs[name], state.functions.get(name, ""))
         for name, port in state.ports.items()
-        if _works(name, state)
+        if state.has_started and _works(name, state)
     }
     for name, current in working.items():
         if name in known:

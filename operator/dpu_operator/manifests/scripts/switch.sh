@@ -24,7 +24,8 @@ may_start() {
 }
 
 has_watcher_exited() {
-  read -r -t 0 -u "${WATCHER}"
+  read -r -t 0 -u "${WATCHER}" || return
+  [[ -e "${FAILURE}" ]] || log "The switch watcher has failed." >"${FAILURE}" || true
 }
 
 # Start the watcher, and wait until it lets ovnkube start. The argument is the gateway interface, if known.

@@ -96,7 +96,7 @@ class Node:
             -- --may-exist lsp-add external {localnet} -- lsp-set-type {localnet} localnet
             -- lsp-set-addresses {localnet} unknown -- lsp-set-options {localnet} network_name=physnet
             -- set Logical_Switch_Port {localnet} tag_request={self.vlan or "[]"}
-            -- --may-exist lsp-add pods management -- lsp-set-addresses management {mac_of(management)}
+            -- --may-exist lsp-add pods k8s-{self.name} -- lsp-set-addresses k8s-{self.name} {mac_of(management)}
             -- --may-exist lsp-add pods pod -- lsp-set-addresses pod {mac_of(pod)}
             -- --may-exist lr-nat-add gateway snat {host.partition("/")[0]} {subnet} -- lr-route-del gateway
             -- lr-route-add gateway 0.0.0.0/0 {self.next_hop}""")
@@ -112,7 +112,7 @@ class Node:
         original = f"external_ids:ovn-orig-mgmt-port-rep-name={name}" if name != MANAGEMENT_PORT else ""
         vsctl(
             f"--may-exist add-port br-int {MANAGEMENT_PORT} "
-            f"-- set Interface {MANAGEMENT_PORT} external_ids:iface-id=management {original}"
+            f"-- set Interface {MANAGEMENT_PORT} external_ids:iface-id=k8s-{self.name} {original}"
         )
 
     def bring_up_management_port(self, name):

@@ -27,6 +27,7 @@ BRIDGE = GatewayBridge("br-ex", "uuid", "own", "pf0hpf", 60000, "host", None, "1
 WEB = PluggedPort("shop_web", is_open=True, is_installed=True, sandbox="one", pod_uid="uid")
 UP = Netdev(11, 1400, is_up=True)
 DOWN = UP._replace(is_up=False)
+NO_PODS = {"k8s-host-0": ""}
 HEALTHY = SwitchState(
     has_started=True,
     has_card=True,
@@ -36,7 +37,7 @@ HEALTHY = SwitchState(
     ports={"vf1": WEB},
     netdevs={"vf1": UP},
     functions={"vf1": "c1pf0vf1", "other": "c1pf0vf1"},
-    logical_ports={"shop_web": "uid"},
+    logical_ports=NO_PODS | {"shop_web": "uid"},
 )
 MARKED = {"vf1": WEB._replace(iface_id=RELEASED)}
 
@@ -89,8 +90,8 @@ ORDINARY = {
     "unknown facts": {"bridge": BRIDGE._replace(host_mac="", next_hop="")},
     "a larger MTU": {"netdevs": {"vf1": UP._replace(mtu=9000)}},
     "a sandbox ends": {"ports": {}, "netdevs": {"vf1": DOWN}},
-    "ovnkube's cleanup": {"ports": {}, "logical_ports": {}},
-    "its cleanup after a pod of the same name": {"ports": {}, "logical_ports": {"shop_web": "next"}},
+    "ovnkube's cleanup": {"ports": {}, "logical_ports": NO_PODS},
+    "its cleanup after a pod of the same name": {"ports": {}, "logical_ports": NO_PODS | {"shop_web": "next"}},
     "its cleanup with central OVN": {"ports": {}, "logical_ports": None},
     "a pod moves to another function": {"ports": {"vf2": WEB._replace(sandbox="two")}},
     "the next pod has a smaller MTU": {
@@ -137,6 +138,20 @@ def test_what_ovnkube_writes_during_its_start_is_no_change():
     assert watcher.see() == ""
 
 
+def test_ovnkube_may_lower_the_mtu_during_its_start():
+    watcher = Watcher()
+    watcher.see(has_started=False, netdevs={"vf1": UP._replace(mtu=9000)})
+    assert watcher.see() == ""
+
+
+@pytest.mark.parametrize("has_started", [False, True])
+def test_management_port_must_be_renamed_by_the_end_of_the_start(has_started):
+    watcher = Watcher()
+    ports = {"ovn-k8s-mp0": PluggedPort("k8s-host-0", is_open=False, original_name="vf0")}
+    watcher.see(3 * CONFIRMATIONS, has_started=has_started, ports=ports, netdevs={"vf0": DOWN})
+    assert watcher.has_restarted is has_started
+
+
 def test_restart_waits_for_the_host(watcher):
     assert "hw-offload" in watcher.see(hw_offload="true", has_virtual_functions=False)
     assert not watcher.has_restarted
@@ -154,19 +169,19 @@ def test_start_waits_for_the_host(missing):
 
 
 def test_port_of_a_finished_pod_is_released_and_deleted(watcher):
-    watcher.see(CONFIRMATIONS - 1, logical_ports={})
+    watcher.see(CONFIRMATIONS - 1, logical_ports=NO_PODS)
     assert watcher.steps == []
-    watcher.see(1, logical_ports={})
-    watcher.see(1, logical_ports={}, ports=MARKED)
-    watcher.see(logical_ports={}, ports={})
+    watcher.see(1, logical_ports=NO_PODS)
+    watcher.see(1, logical_ports=NO_PODS, ports=MARKED)
+    watcher.see(logical_ports=NO_PODS, ports={})
     assert watcher.steps == [ReleasePort("vf1", WEB), DeleteReleasedPort("vf1")]
     assert not watcher.has_restarted
 
 
 def test_starting_ovnkube_gets_time_to_see_the_release(watcher):
-    watcher.see(CONFIRMATIONS - 1, has_started=False, logical_ports={}, ports=MARKED)
+    watcher.see(CONFIRMATIONS - 1, has_started=False, logical_ports=NO_PODS, ports=MARKED)
     assert watcher.steps == []
-    watcher.see(1, has_started=False, logical_ports={}, ports=MARKED)
+    watcher.see(1, has_started=False, logical_ports=NO_PODS, ports=MARKED)
     assert watcher.steps == [DeleteReleasedPort("vf1")]
 
 
@@ -180,12 +195,13 @@ def test_interrupted_release_is_finished_before_the_next_start():
     ("state", "is_released"),
     [
         ({"logical_ports": None}, False),
-        ({"logical_ports": {}, "ports": {"vf1": WEB._replace(sandbox="")}}, False),
+        ({"logical_ports": {}}, False),
+        ({"logical_ports": NO_PODS, "ports": {"vf1": WEB._replace(sandbox="")}}, False),
         ({"ports": {"vf1": WEB._replace(is_installed=False)}}, False),
-        ({"logical_ports": {}, "has_started": False}, False),
-        ({"logical_ports": {}, "has_started": False, "ports": {"vf1": WEB._replace(is_installed=False)}}, True),
+        ({"logical_ports": NO_PODS, "has_started": False}, False),
+        ({"logical_ports": NO_PODS, "has_started": False, "ports": {"vf1": WEB._replace(is_installed=False)}}, True),
     ],
-    ids=["unread database", "management port", "flows are late", "new database", "hanging start"],
+    ids=["unread database", "empty database", "management port", "flows are late", "new database", "hanging start"],
 )
 def test_release_needs_evidence(watcher, state, is_released):
     watcher.see(**state)
@@ -194,8 +210,8 @@ def test_release_needs_evidence(watcher, state, is_released):
 
 @pytest.mark.parametrize("is_reconnected", [False, True])
 def test_mistaken_release_is_repaired(watcher, is_reconnected):
-    watcher.see(logical_ports={})
-    watcher.see(logical_ports={}, ports={}, netdevs={"vf1": DOWN})
+    watcher.see(logical_ports=NO_PODS)
+    watcher.see(logical_ports=NO_PODS, ports={}, netdevs={"vf1": DOWN})
     if is_reconnected:
         watcher.see(1)
     watcher.see(ports={}, netdevs={"vf1": DOWN})

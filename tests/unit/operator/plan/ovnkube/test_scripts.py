@@ -325,6 +325,13 @@ def test_ovnkube_does_not_start_without_the_watcher(interconnect):
     assert not interconnect.calls("ovnkube")
 
 
+def test_crash_of_the_watcher_is_reported(interconnect):
+    (interconnect.scripts / "__main__.py").write_text("print(flush=True)\nraise MemoryError")
+    interconnect.fake("ovnkube", run=LINGER)
+    assert interconnect.run()[0] == 1
+    assert "watcher has failed" in (interconnect.folder / "termination-log").read_text()
+
+
 def test_without_a_tenant_node_it_waits_and_logs_why(interconnect):
     (interconnect.env_dir / "dpu-0").unlink()
     process = interconnect.start()

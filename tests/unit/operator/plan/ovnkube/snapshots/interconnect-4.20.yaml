@@ -352,7 +352,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.20.3
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: 0e3d7da9d783092fe22b114a3f2e4a5f
+    dpu.openshift.io/content-hash: 37edbb258e9adb71df7c3f7838f92bc3
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -382,7 +382,7 @@ spec:
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: 6d680f636ad5c18373299938c1c3fb88
         dpu.openshift.io/hash-kubeconfig: 7eabc57207e79d7d695be46a7a5a4d2a
-        dpu.openshift.io/hash-scripts: 981264008026f09aeaf13a32a6bb8ba3
+        dpu.openshift.io/hash-scripts: 6e181d71df86feac3d2722b2ca64ffd9
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false

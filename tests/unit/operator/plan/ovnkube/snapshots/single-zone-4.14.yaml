@@ -350,7 +350,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.14.9
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: d590460fc83cdf22fd35f3574295d1bf
+    dpu.openshift.io/content-hash: d312e31e692956ba8a24f2c6cc595e78
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -381,7 +381,7 @@ spec:
         dpu.openshift.io/hash-conf: bb4cf8f037a75c641744c4da779876ee
         dpu.openshift.io/hash-kubeconfig: 7eabc57207e79d7d695be46a7a5a4d2a
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: 981264008026f09aeaf13a32a6bb8ba3
+        dpu.openshift.io/hash-scripts: 6e181d71df86feac3d2722b2ca64ffd9
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
