@@ -19,6 +19,7 @@ A pod is no longer tracked once it has its status, or has left the list. It is s
 
 import datetime as dt
 import json
+import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
@@ -42,8 +43,10 @@ _NAME_LIMIT = 253
 _DEFAULT = "default"
 _REPLICATED = ("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet")
 """Controllers whose pods never finish on purpose, and so have no result."""
-_GENERATED = ("ReplicaSet", "ReplicationController", "Job")
-"""Controllers that a Deployment, DeploymentConfig or CronJob names after itself, with a suffix."""
+_REVISIONS = ("ReplicaSet", "ReplicationController")
+"""Controllers that a Deployment or DeploymentConfig names after itself, with a suffix."""
+_JOB_SUFFIX = re.compile(r"(-[0-9]+|-?[bcdfghjklmnpqrstvwxz2456789]{5})$")
+"""A CronJob's scheduled time, or the random characters after a `generateName` (apimachinery's pkg/util/rand)."""
 _REJECTIONS = ("UnexpectedAdmissionError", "OutOf")
 """Prefixes of the kubelet's reasons for a missing device (Kubernetes' pkg/kubelet/lifecycle/predicate.go)."""
 
@@ -137,10 +140,15 @@ def _workload(pod: Obj) -> str:
     if ADDRESSES not in annotations_of(pod):
         return namespace  # its whole namespace may be at fault, such as one whose primary network is missing
     controller = controller_of(pod)
-    name = text_at(controller, "name")
-    if text_at(controller, "kind") in _GENERATED:
+    kind = text_at(controller, "kind")[:_NAME_LIMIT]
+    name = text_at(controller, "name")[:_NAME_LIMIT]
+    if kind in _REVISIONS:
         name = name.rsplit("-", 1)[0]
-    return f"{namespace}/{name}"
+    elif kind == "Job":
+        name = _JOB_SUFFIX.sub("", name)
+    elif kind not in _REPLICATED:
+        name = ""  # its name does not show which others come from the same template
+    return f"{namespace}/{kind}/{name}"
 
 
 def as_finished(pod: Obj) -> FinishedPod | None:

@@ -93,10 +93,18 @@ def test_two_stuck_workloads_cut_a_host_off():
     assert "shop/web-1" in record.cause.message
 
 
+@pytest.mark.parametrize("kinds", [("Job", "Job"), ("StatefulSet", "StatefulSet"), ("Workflow", "TaskRun")])
+def test_independent_controllers_are_two_workloads(kinds):
+    pods = [waiting("db-backup-a", kind=kinds[0]), waiting("db-migrate-a", kind=kinds[1])]
+    assert len({pod.workload for pod in stuck_after(pods, pods)}) == 2
+
+
 ONE_MISTAKE = {
     "one pod": [WAITS],
     "revisions": [waiting("web-abc-1"), waiting("web-abc-2"), waiting("web-def-1")],
     "a CronJob": [waiting(name, kind="Job") for name in ("report-100-a", "report-101-a")],
+    "generated Jobs": [waiting(name, kind="Job") for name in ("report-x7k2p-a", "report-24567-a")],
+    "an unknown kind": [waiting(name, kind="Workflow") for name in ("build-one-a", "build-two-a")],
     "bare pods": [waiting(name, kind=None) for name in ("web-1", "db-1")],
     "an additional network": [waiting(name, annotations=SECOND_NETWORK) for name in ("web-1", "db-1")],
     "a namespace": [waiting(name, annotations={ADDRESSES: None}) for name in ("web-1", "db-1")],
