@@ -12,6 +12,7 @@
 | `LeaseUnused` | it has expired, and the DPU may never have renewed it | `CutOff` | `Unknown` | no |
 | `WrongClock` | it has expired, and the DPU's clock is behind | `CutOff` | `Unknown` | no |
 | `TenantUnreachable` | the agent can't reach the tenant, and there is no Lease | `CutOff` | `Unknown` | no |
+| `OvnKubeStarting` | ovnkube's container is alive, but has not finished starting | `CutOff` | `Unknown` | no |
 | `LeaseExpired` | the DPU has stopped renewing the Lease | `CutOff` | `Frozen` | no |
 | `OvnKubeDown` | the DPU's pod is missing or not ready | `CutOff` | `Frozen` | no |
 | `FaultReported` | the agent reports a fault, such as an uplink without a link | `CutOff` | `Lost` | no |
@@ -87,6 +88,7 @@ class Evidence(enum.StrEnum):
     LEASE_UNUSED = "LeaseUnused", Service.CUT_OFF, Traffic.UNKNOWN, "{dpu} does not renew its Lease"
     WRONG_CLOCK = "WrongClock", Service.CUT_OFF, Traffic.UNKNOWN, "the clock of {dpu} is too far behind for its Lease"
     TENANT_UNREACHABLE = "TenantUnreachable", Service.CUT_OFF, Traffic.UNKNOWN, "{dpu} can't reach the API server"
+    OVNKUBE_STARTING = "OvnKubeStarting", Service.CUT_OFF, Traffic.UNKNOWN, "ovnkube on {dpu} has not finished starting"
     LEASE_EXPIRED = "LeaseExpired", Service.CUT_OFF, Traffic.FROZEN, "{dpu} does not serve it: its Lease has expired"
     OVNKUBE_DOWN = "OvnKubeDown", Service.CUT_OFF, Traffic.FROZEN, "{dpu} does not serve it: ovnkube is not ready"
     FAULT_REPORTED = "FaultReported", Service.CUT_OFF, Traffic.LOST, "{dpu} does not serve it: it reports a fault"

@@ -79,7 +79,7 @@ def operand_pod(pod: Obj) -> Obj:
 
 def _container(status: Obj) -> Obj:
     """Reduce a container's status. Its mounts and resources would take most of the memory."""
-    kept = ("name", "ready", "restartCount", "state", "lastState", "image", "containerID")
+    kept = ("name", "ready", "started", "restartCount", "state", "lastState", "image", "containerID")
     return {k: status[k] for k in kept if k in status}
 
 

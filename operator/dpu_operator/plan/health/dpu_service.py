@@ -20,7 +20,8 @@ from dpu_operator.plan.reports import is_recent, report_on
 from dpu_operator.plan.tenant.topology import Topology, minor_of
 
 _WITHOUT_LEASES = (Topology.CENTRAL.value, Topology.SINGLE_ZONE.value)
-_LIKE_A_RESTART = (Evidence.OVNKUBE_DOWN, Evidence.LEASE_EXPIRED, Evidence.DPU_DOWN)
+_OF_UNREADY_POD = (Evidence.OVNKUBE_DOWN, Evidence.OVNKUBE_STARTING)
+_LIKE_A_RESTART = (*_OF_UNREADY_POD, Evidence.LEASE_EXPIRED, Evidence.DPU_DOWN)
 _NEW_POD = dt.timedelta(minutes=1)
 
 
@@ -67,7 +68,9 @@ class DpuServices:
         )
         if evidence.service is Service.SERVED:
             return found._replace(has_new_pod=True) if is_ready(node) and self._is_new(pod) else found
-        return self._with_grace_periods(found, host, node, pod) if evidence.traffic.has_stopped else found
+        if evidence.traffic.has_stopped or evidence in _LIKE_A_RESTART:
+            return self._with_grace_periods(found, host, node, pod)
+        return found
 
     def _with_grace_periods(self, failure: DpuService, host: Obj, node: Obj, pod: Obj) -> DpuService:
         returns = [_last_transition(each) for each in (node, host) if is_ready(each)]
@@ -109,7 +112,9 @@ class DpuServices:
     def _of_ready_dpu(self, host: str, node: Obj, pod: Obj, lease: Evidence | None) -> Evidence:
         are_pods_known = self._infra.pods_visibility is Visibility.PRESENT
         if are_pods_known and (not is_ready(pod) or is_terminating(pod)):
-            return Evidence.OVNKUBE_DOWN
+            has_stopped = is_terminating(pod) or lease is Evidence.LEASE_EXPIRED
+            is_starting = not has_stopped and waiting.is_ovnkube_starting(pod, node)
+            return Evidence.OVNKUBE_STARTING if is_starting else Evidence.OVNKUBE_DOWN
         if lease is not None and lease is not Evidence.RENEWED_LEASE:
             return lease
         if lost_tenant(self._tenant, host, node):
@@ -156,7 +161,7 @@ class DpuServices:
 
     def _confirmed_at(self, evidence: Evidence, host: str, pod: Obj) -> dt.datetime | None:
         """Return when a failure will have lasted longer than a restart, or a reconnection after an outage."""
-        began = _last_transition(pod) if evidence is Evidence.OVNKUBE_DOWN else self._tenant.leases.end(host)
+        began = _last_transition(pod) if evidence in _OF_UNREADY_POD else self._tenant.leases.end(host)
         return self._end_of(serving.HOST_GRACE_PERIOD, (began, self._tenant.link.since))
 
     def _end_of(self, period: dt.timedelta, starts: Iterable[dt.datetime | None]) -> dt.datetime | None:

@@ -22,7 +22,7 @@ from dpu_operator.plan.maintenance.reboots import EVICT
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 
 _WAITS = (Reason.PODS_STUCK, Reason.WORKLOAD_STUCK)
-_AFTER_A_CRASH = (Evidence.OVNKUBE_DOWN, Evidence.HOST_OVNKUBE_DOWN, Evidence.LEASE_EXPIRED)
+_AFTER_A_CRASH = (Evidence.OVNKUBE_DOWN, Evidence.OVNKUBE_STARTING, Evidence.HOST_OVNKUBE_DOWN, Evidence.LEASE_EXPIRED)
 
 
 def suspected_hosts(services: Services) -> frozenset[str]:

@@ -169,6 +169,14 @@ def is_stale(pod: Obj, node: Obj | None) -> bool:
     return is_ready(pod) and serving.is_not_ready(node)
 
 
+def is_ovnkube_starting(pod: Obj, node: Obj) -> bool:
+    """Return whether only ovnkube is unready, and is alive. If it stops responding, its liveness probe restarts it."""
+    if node_certificates.describe_wait(node):
+        return False  # its container passes the probes during that wait, without running ovnkube
+    unready = [each for each in list_at(pod, "status", "containerStatuses") if not dig(each, "ready")]
+    return bool(unready) and all(dig(each, "name") in _OVNKUBE and dig(each, "started") for each in unready)
+
+
 def next_deadline(daemon_set: Obj | None, pods: Sequence[Obj], now: dt.datetime) -> dt.datetime | None:
     """Return when the next grace period or minReadySeconds of a pod ends, or None."""
     ends = [_since(pod, now) + GRACE_PERIOD for pod in pods if not is_ready(pod)]

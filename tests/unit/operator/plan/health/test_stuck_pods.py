@@ -7,7 +7,8 @@ import json
 import pytest
 
 from dpu_operator.model.clusters import DrainPermissions
-from dpu_operator.observe.scope import polled_pod
+from dpu_operator.model.leases import HostLeases
+from dpu_operator.observe.scope import operand_pod, polled_pod
 from dpu_operator.plan.health.pod_connections import Waits, as_finished
 from dpu_operator.plan.maintenance.reboots import EVICT
 from tests.unit.operator.plan.health import faults
@@ -167,3 +168,31 @@ def test_completed_job_is_named_only_if_it_may_block_a_pod():
     ]
     assert seen_by_command(site(finished=jobs)).cause is None
     assert "`kubectl delete pod -n shop missed-1`" in seen_by_command(site(finished=jobs, starting=[WAITS])).cause.text
+
+
+def with_unready_ovnkube(*, started=True, others_ready=True, lease_age=None):
+    world = site()
+    containers = [
+        {"name": "ovn-controller", "ready": others_ready, "started": True},
+        {"name": "ovnkube-node", "ready": False, "started": started},
+    ]
+    faults.pod_not_ready(world, 30, containerStatuses=containers)
+    world.infra_changes["pods"] = tuple(map(operand_pod, world.infra_changes["pods"]))
+    if lease_age is not None:
+        renewed = NOW - dt.timedelta(seconds=lease_age)
+        lease = {"spec": {"leaseDurationSeconds": 40, "renewTime": renewed.isoformat()}}
+        world.tenant = dataclasses.replace(world.tenant, leases=HostLeases({faults.HOST: lease}, NOW))
+    return world
+
+
+@pytest.mark.parametrize("lease_age", [None, 5])
+def test_hung_start_does_not_show_that_traffic_has_stopped(lease_age):
+    world = with_unready_ovnkube(lease_age=lease_age)
+    record = faults.record(world).host_service
+    assert (record.evidence, record.service, record.traffic) == ("OvnKubeStarting", "CutOff", "Unknown")
+    assert world.plan().suspected_hosts == {faults.HOST}
+
+
+@pytest.mark.parametrize("fault", [{"started": False}, {"others_ready": False}, {"lease_age": 900}], ids=str)
+def test_other_unready_pods_freeze_the_traffic(fault):
+    assert faults.record(with_unready_ovnkube(**fault)).host_service.traffic == "Frozen"
