@@ -124,7 +124,7 @@ class Reason(enum.StrEnum):
     ROLLING_OUT = ("RollingOut", Course.TRANSIENT,
         "the pods are being updated: first one, then as many at a time as the pool's `maxUnavailable`", "wait")
     ROLLOUT_STOPPED = ("RolloutStopped", Course.PERSISTENT,
-        "an updated DPU does not serve: its pod is not ready, or its host is not Ready in the tenant or lacks the "
+        "an updated DPU does not serve: its pod is not ready, or its host is not Ready, has stuck pods or lacks the "
         "DPU's lease; the others are not updated",
         "follow the message, and the rollout resumes; or take that DPU out of the pool")
     OVN_KUBE_FAILING = ("OvnKubeFailing", Course.PERSISTENT,

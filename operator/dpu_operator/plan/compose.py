@@ -69,12 +69,15 @@ def with_layout(
     """
     members = pool_state.members(infra.pool.object, infra.nodes)
     detection, mapped = layout.detection, layout.mapping.tenant_nodes
-    waits = waiting.waits(infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology)
+    stuck = stuck_pods.stuck_dpus(infra, tenant, mapped)
+    waits = waiting.waits(
+        infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology, stuck=stuck
+    )
     services = service.evaluate(infra, tenant, layout.mapping.dpus, layout.hosts_without_dpu)
     drained_at_once = MaintenanceSettings.from_spec(infra.spec).max_unavailable
     rolling = pace.paced(
         layout.wanted, operand(infra), infra, tenant,
-        mapped=mapped, waits=waits, services=services, drained_at_once=drained_at_once,
+        mapped=mapped, waits=waits, stuck=stuck, services=services, drained_at_once=drained_at_once,
     )  # fmt: skip
     wanted = rolling.wanted
     host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})

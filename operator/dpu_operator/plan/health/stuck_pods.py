@@ -5,10 +5,10 @@ published, and so does an operator that has just started, so that its restart re
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import map_at
+from dpu_operator.model.fields import map_at, text_at
 from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.pod_waits import FinishedPod, StuckPod
 from dpu_operator.model.prose import counted, listed
@@ -29,6 +29,13 @@ def suspected_hosts(services: Services) -> frozenset[str]:
     """Return the hosts that may just have rejected their pods, or whose DPU may hang on a finished one."""
     running = (each for each in services.values() if each.is_ready and each.work not in MOVES)
     return frozenset(each.host for each in running if each.evidence in _AFTER_A_CRASH)
+
+
+def stuck_dpus(infra: InfraCluster, tenant: TenantCluster, mapped: Mapping[str, str]) -> frozenset[str]:
+    """Return the DPUs that connect no pods, even if other evidence hides that in the records of their hosts."""
+    pods = StuckPods(infra, tenant)
+    dpus = (text_at(pod, "spec", "nodeName") for pod in infra.pods)
+    return frozenset(dpu for dpu in dpus if pods.show_fault(mapped.get(dpu, ""), dpu))
 
 
 def remembered(infra: InfraCluster, tenant: TenantCluster) -> dict[str, Fact]:

@@ -12,7 +12,7 @@ so the operator deletes their pods itself, all at once, when the new revision is
 """
 
 import dataclasses
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.model.budget import Budget
@@ -74,6 +74,7 @@ def paced(
     *,
     mapped: Mapping[str, str],
     waits: Sequence[UnreadyDpu],
+    stuck: Container[str],
     services: Services,
     drained_at_once: int,
 ) -> Paced:
@@ -81,6 +82,7 @@ def paced(
 
     `live` is our DaemonSet, if it exists. `mapped` has the tenant node of each DPU, and `waits` lists the DPUs that are
     not ready, with the reasons. `drained_at_once` is the limit of drains, whose free slots a rollout may use too.
+    The `stuck` DPUs connect no pods.
     """
     steady = next((o for o in wanted.objects if o["kind"] == "DaemonSet" and name_of(o) == DAEMON_SET_NAME), None)
     if live is None or steady is None:
@@ -89,7 +91,7 @@ def paced(
     if not new_revision and not _is_in_progress(live):
         return Paced(wanted)
     hosts = {dpu: services[host] for dpu, host in mapped.items() if host in services}
-    snapshot = _Snapshot(live, infra, tenant, hosts, waits)
+    snapshot = _Snapshot(live, infra, tenant, hosts, waits, stuck=stuck)
     if not new_revision and snapshot.only_grows:
         return Paced(wanted)
     budget = Budget.of(services.values(), max(max_unavailable_pods(steady), drained_at_once))
@@ -173,8 +175,11 @@ class _Snapshot:
         tenant: TenantCluster,
         hosts: Mapping[str, HostService],
         waits: Sequence[UnreadyDpu],
+        *,
+        stuck: Container[str],
     ) -> None:
         self.infra = infra
+        self._stuck = stuck
         self._live = live
         self._tenant = tenant
         self._hosts = hosts
@@ -198,7 +203,7 @@ class _Snapshot:
             for pod in self.infra.pods
             if (dpu := _dpu_of(pod))
             and (name_of(pod) not in current or dpu in before.unwell)
-            and (not is_ready(pod) or dpu in stale or self._is_host_down(dpu))
+            and (not is_ready(pod) or dpu in stale or dpu in self._stuck or self._is_host_down(dpu))
         )
         return Notes(max(map(creation_time, self.infra.pods), default=""), unwell)
 

@@ -5,7 +5,7 @@ node, so early restarts are not a failure.
 """
 
 import datetime as dt
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
@@ -20,7 +20,7 @@ from dpu_operator.plan.nodes.overrides import override_variables
 from dpu_operator.plan.ovnkube import node_certificates
 from dpu_operator.plan.pods import crashes, serving, underlay
 from dpu_operator.plan.pods.diagnosis import ServedHost, describe, diagnose
-from dpu_operator.plan.pods.rollout import is_status_current
+from dpu_operator.plan.pods.rollout import is_rolling, is_status_current
 from dpu_operator.plan.pods.symptoms import (
     DPU_HOST_ADDR,
     MGMT_PORT,
@@ -103,10 +103,12 @@ def waits(
     daemon_set: Obj | None,
     mapped: Mapping[str, str],
     topology: Topology | None,
+    stuck: Container[str] = (),
 ) -> tuple[UnreadyDpu, ...]:
     """Return each DPU whose pod is not ready, or that was updated and does not serve its host, worst first.
 
-    The result is empty if the pods cannot be read. `mapped` has the tenant node of each DPU.
+    The result is empty if the pods cannot be read. `mapped` has the tenant node of each DPU. The `stuck` DPUs connect
+    no pods. That takes minutes to show, so it counts for every updated DPU, and not only for those on trial.
     """
     if infra.pods_visibility is not Visibility.PRESENT or daemon_set is None:
         return ()
@@ -117,6 +119,7 @@ def waits(
     mtu = underlay.running_mtu(infra) or underlay.tenant_mtu(tenant)
     tried = serving.on_trial(daemon_set, infra.pods, current)
     notes = serving.notes_of(daemon_set)
+    updated = current if notes is not None and is_rolling(daemon_set) else frozenset()
     found: list[UnreadyDpu] = []
     for pod in infra.pods:
         dpu = text_at(pod, "spec", "nodeName")
@@ -124,7 +127,8 @@ def waits(
         node = nodes.named(dpu)
         stale = is_stale(pod, node)
         ready = is_ready(pod) and not stale and not text_at(pod, "metadata", "deletionTimestamp")
-        if ready and name_of(pod) not in recovering and name_of(pod) not in tried:
+        is_stuck = dpu in stuck and name_of(pod) in updated and serving.is_available(daemon_set, pod, infra.now)
+        if ready and not is_stuck and name_of(pod) not in recovering and name_of(pod) not in tried:
             continue
         before = notes is not None and (not target or notes.excuse(dpu, node))
         down_since = parse_time(text_at(condition(node, "Ready"), "lastTransitionTime")) if stale else None
@@ -136,7 +140,11 @@ def waits(
             override_variables(infra.env_overrides.object, dpu),
         )
         finding: Problem | None
-        if ready:
+        if ready and is_stuck and not before:
+            what = f"its pod is ready, but does not connect the new pods of its host {target}"
+            finding = Problem(Reason.WAITING_FOR_HOST, what, "See the condition HostPodsConnected")
+            late = True
+        elif ready:
             finding = _diagnose_recovering(pod, served) if name_of(pod) in recovering else None
             available = serving.available_at(daemon_set, pod) if name_of(pod) in tried and not before else None
             if finding is None and available is not None and available <= infra.now:

@@ -6,6 +6,7 @@ import dataclasses
 import pytest
 
 from dpu_operator.model.clusters import TenantKey, Visibility
+from dpu_operator.model.pod_waits import StuckPod
 from dpu_operator.plan.pods import serving
 from tests.unit.matrix import exhaustive_except
 from tests.unit.operator.plan.pods.fleet import Fleet, condition, image
@@ -239,3 +240,35 @@ def test_corrupt_rollout_notes_are_ignored(text):
     assert notes in (None, serving.Notes())
     again = serving.Notes("2026-05-20T12:00:00Z", frozenset({"dpu-1", "dpu-0"}))
     assert serving.notes_of({"metadata": {"annotations": {serving.NOTES_ANNOTATION: again.text}}}) == again
+
+
+def stick_pods(fleet, dpus):
+    hosts = [dpu.host for dpu in fleet.dpus if dpu.name in dpus]
+    pods = (StuckPod(host, "shop", name, name, lacks_default_network=True) for host in hosts for name in ("web", "db"))
+    fleet.world.tenant = dataclasses.replace(fleet.world.tenant, stuck_pods=tuple(pods))
+
+
+@pytest.mark.parametrize("remedy", ["pods start", "next release"])
+def test_stuck_pods_of_an_earlier_batch_stop_the_rollout(remedy):
+    fleet = Fleet(3)
+    fleet.release(1)
+    fleet.run(600, until=lambda: len(fleet.changed) == 2)
+    first = fleet.changed[0]
+    stick_pods(fleet, [first])
+    reason, message = condition(fleet.run(150))
+    assert reason == "RolloutStopped"
+    assert f"at 2 of 3 DPUs, since {first} does" in message
+    assert "does not connect the new pods" in message
+    if remedy == "pods start":
+        stick_pods(fleet, [])
+        finish(fleet)
+    else:
+        fleet.release(2)
+        finish(fleet, 2)
+
+
+def test_hosts_that_were_stuck_before_do_not_stop_the_rollout():
+    fleet = Fleet(3)
+    stick_pods(fleet, fleet.on(0))
+    fleet.release(1)
+    assert condition(finish(fleet))[0] == "Ready"
