@@ -5,7 +5,7 @@ A watch would see every new pod, which is too costly.
 | list | read |
 | --- | --- |
 | the starting pods | in each poll |
-| the finished pods of one host | in each poll while it is suspected, has stuck pods, or has such finished ones |
+| the finished pods of one host | while it is suspected, or has stuck or such finished pods; five hosts in each poll |
 | the tenant's failed pods | after `SWEEP_INTERVAL`, or in each poll while there are too many of those hosts |
 """
 
@@ -82,6 +82,10 @@ class StartingPods:
         self._finished_reader = _Reader()
         self._waits: Waits | None = None
         self._swept_at = -math.inf
+        self._queue: list[str] = []
+        """The hosts whose finished pods the last poll had no room for, longest wait first."""
+        self._unswept: set[FinishedPod] = set()
+        """The pods that only the list of their host has shown. They are kept while it is in the queue."""
         self._suspected: frozenset[str] = frozenset()
         self._due: frozenset[str] = frozenset()
         """The hosts that have been suspected at any time since the last poll."""
@@ -140,7 +144,11 @@ class StartingPods:
     async def _poll_finished(self, tenant: Access) -> None:
         with_stuck = [pod.host for pod in self.stuck or ()]
         with_finished = [pod.host for pod in self.finished or () if pod.claims_function]
-        hosts = list(dict.fromkeys((*with_stuck, *sorted(self._due), *with_finished)))
+        wanted = dict.fromkeys((*with_stuck, *sorted(self._due), *with_finished))
+        hosts = [host for host in dict.fromkeys((*self._queue, *wanted)) if host in wanted]
+        self._queue = hosts[_SINGLE_HOSTS:]
+        queued = set(self._queue)
+        self._unswept = {pod for pod in self._unswept if pod.host in queued}
         self._due = self._suspected
         sweeps = self.finished is None or len(hosts) > _SINGLE_HOSTS or _time() - self._swept_at >= SWEEP_INTERVAL
         try:
@@ -159,8 +167,8 @@ class StartingPods:
                 found.update(await _list_finished(client, FAILED))
                 self._swept_at = _time()
             for host in hosts:
-                found.update(await _list_finished(client, FINISHED, host))
-        return tuple(sorted(found))
+                self._unswept |= set(await _list_finished(client, FINISHED, host)) - found
+        return tuple(sorted(found | self._unswept))
 
     async def close(self) -> None:
         await cancel_and_wait(self._task)

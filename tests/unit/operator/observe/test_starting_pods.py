@@ -72,3 +72,16 @@ async def test_outage_makes_the_result_unknown(tenant):
         tenant.error = None
         await asyncio.sleep(60)
         assert poller.stuck == ()
+
+
+async def test_suspected_hosts_are_listed_in_rotation(tenant):
+    hosts = frozenset(f"host-{number}" for number in range(12))
+    for host in hosts:
+        tenant.put(rejected(f"job-{host}", host=host, phase="Succeeded"))
+    async with polling(tenant) as poller:
+        poller.want(tenant.access, hosts)
+        await asyncio.sleep(90)
+        assert {pod.host for pod in poller.finished} == hosts
+        tenant.objects.clear()
+        await asyncio.sleep(90)
+        assert poller.finished == ()
