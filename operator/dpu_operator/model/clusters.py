@@ -24,7 +24,7 @@ from dpu_operator.model.kinds import (
 )
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
-from dpu_operator.model.pod_waits import FinishedPod, StuckPod
+from dpu_operator.model.pod_waits import FinishedPod, ListGap, StuckPod
 from dpu_operator.model.service import Claim
 
 _T_co = TypeVar("_T_co", covariant=True)
@@ -204,6 +204,8 @@ class TenantCluster:
     """Pods that are scheduled but have no network yet. The list can be a minute old."""
     stuck_pods: tuple[StuckPod, ...] | None = None
     """Those that wait for their DPU, or None if they have not been observed for long enough."""
+    pod_list_gap: ListGap | None = None
+    """Set if `stuck_pods` may be incomplete."""
     finished_pods: tuple[FinishedPod, ...] | None = None
     """Pods that have ended without being disconnected from their DPU, or None if they have not been read."""
     host_ovnkube_pods: tuple[Obj, ...] | None = None

@@ -251,6 +251,8 @@ class TenantPlan:
     """Whether the tenant has hosts that may have a Lease."""
     wanted_leases: tuple[str, ...] = ()
     """The hosts whose Lease must be current now, because a step depends on it or their DPU is not ready."""
+    stuck_hosts: frozenset[str] = frozenset()
+    """The hosts with reported stuck pods that the list of the whole tenant does not cover."""
     suspected_hosts: frozenset[str] = frozenset()
     """The hosts whose finished pods should be read."""
     has_hosts: bool = False

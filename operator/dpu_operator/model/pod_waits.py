@@ -26,3 +26,11 @@ class FinishedPod(NamedTuple):
     """Whether it still names a virtual function, which ovnkube then tries to connect at each start."""
     is_disposable: bool
     """Whether the kubelet has rejected it, its controller replaces it, and it has no logs or result to read."""
+
+
+class ListGap(NamedTuple):
+    """The list of the tenant's starting pods is too large or forbidden, so a pod's absence proves nothing."""
+
+    is_forbidden: bool = False
+    listed_hosts: frozenset[str] = frozenset()
+    """The hosts whose stuck pods are known anyway, from lists of their own."""

@@ -484,6 +484,9 @@ class Reason(enum.StrEnum):
     FINISHED_PODS = ("FinishedPods", Course.PERSISTENT,
         "finished pods still hold virtual functions, which can block new pods on their host",
         "run the command in the message, or let the operator [do it](workloads.md#a-host-that-reboots-without-a-drain)")
+    TOO_MANY_STARTING_PODS = ("TooManyStartingPods", Course.PERSISTENT,
+        "the tenant's pods without an address are too many or too large to list, so stuck ones may go unnoticed",
+        "find them with the command in the message, and delete those that will never start")
     RECREATING_PODS = ("RecreatingPods", Course.TRANSIENT, "the operator evicts these pods, host by host", "wait")
     WAITING_FOR_DPU = ("WaitingForDpu", Course.TRANSIENT,
         "pods have lost their network, and are recreated once the DPU serves its host",

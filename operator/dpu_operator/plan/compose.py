@@ -136,6 +136,7 @@ def with_layout(
         wanted_leases=_wanted_leases(infra, mapped, services) if has_leases else (),
         dry_runs=plan_dry_runs(infra, layout.dependent_hosts),
         has_hosts=layout.has_hosts,
+        stuck_hosts=stuck_pods.hosts_to_list(infra, tenant, mapped),
         suspected_hosts=stuck_pods.suspected_hosts(services),
         wants_card_macs=layout.wants_card_macs,
         wants_host_ovnkube_pods=host_ovnkube.needs_pods(tenant),

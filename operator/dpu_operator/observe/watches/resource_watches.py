@@ -305,7 +305,7 @@ class ResourceWatches:
             if plan.polls_leases:
                 self.tenant.leases.start()
         reachable = self.tenant.access if self.tenant and self.tenant.link.state is LinkState.UP else None
-        self._starting_pods.want(reachable if plan.has_hosts else None, plan.suspected_hosts)
+        self._starting_pods.want(reachable if plan.has_hosts else None, plan.suspected_hosts, plan.stuck_hosts)
 
     @property
     def _infra_settled(self) -> bool:
@@ -397,6 +397,7 @@ class ResourceWatches:
             taint_permission=TaintPermission(self.rejections.of(HostWrite.TAINT)),
             starting_pods=self._starting_pods.overdue,
             stuck_pods=self._starting_pods.stuck,
+            pod_list_gap=self._starting_pods.gap,
             finished_pods=self._starting_pods.finished,
         )
 

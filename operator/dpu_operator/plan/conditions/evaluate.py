@@ -79,8 +79,8 @@ def evaluate(situation: Situation) -> Evaluation:
         taints = Taints(known=False)  # also if taintHosts has been switched off, so that a deletion knows of them
     if taints:
         conditions.append(host_taints_applied.condition(infra, tenant, taints))
-    if any(record.fact(Subject.PODS) for record in health):
-        conditions.append(host_pods_connected.condition(health))
+    if connected := host_pods_connected.condition(health, tenant.pod_list_gap):
+        conditions.append(connected)
     if deletion_protected.is_requested(infra.config):
         conditions.append(deletion_protected.condition(infra))
     serving = ovnkube_ready.ready_pods(situation.daemon_set, infra.owner, situation.waits)

@@ -1,7 +1,7 @@
 """The evidence and the facts about pods that wait for their DPU, and about finished pods that hold a function.
 
 Only the running operator can find these, because that takes several lists. A command uses what the operator has
-published, and so does an operator that has just started, so that its restart reopens no host.
+published, and so does an operator that has just started or can't list a host's pods, so that doubt reopens no host.
 """
 
 from collections import defaultdict
@@ -22,6 +22,10 @@ from dpu_operator.plan.maintenance.reboots import EVICT
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 
 _WAITS = (Reason.PODS_STUCK, Reason.WORKLOAD_STUCK)
+_GRANT_LISTS = (
+    "This may be out of date, because the tenant's kubeconfig may no longer list pods. "
+    "Apply the output of `dpu-operator tenant-rbac` in the tenant again."
+)
 _AFTER_A_CRASH = (Evidence.OVNKUBE_DOWN, Evidence.OVNKUBE_STARTING, Evidence.HOST_OVNKUBE_DOWN, Evidence.LEASE_EXPIRED)
 
 
@@ -38,9 +42,15 @@ def stuck_dpus(infra: InfraCluster, tenant: TenantCluster, mapped: Mapping[str, 
     return frozenset(dpu for dpu in dpus if pods.show_fault(mapped.get(dpu, ""), dpu))
 
 
+def hosts_to_list(infra: InfraCluster, tenant: TenantCluster, mapped: Mapping[str, str]) -> frozenset[str]:
+    """Return the hosts for which only a list of their own can show that their pods are no longer stuck."""
+    dpus = (dpu for dpu, fact in remembered(infra, tenant).items() if fact.reason in _WAITS)
+    return frozenset(mapped[dpu] for dpu in dpus if dpu in mapped)
+
+
 def remembered(infra: InfraCluster, tenant: TenantCluster) -> dict[str, Fact]:
     """Return the published facts, by DPU, that stand in for what has not been observed."""
-    reasons: tuple[Reason, ...] = _WAITS if tenant.stuck_pods is None else ()
+    reasons: tuple[Reason, ...] = _WAITS if tenant.stuck_pods is None or tenant.pod_list_gap else ()
     if tenant.finished_pods is None:
         reasons += (Reason.FINISHED_PODS,)
     if not reasons or infra.deleting:  # a deletion no longer updates them
@@ -61,15 +71,26 @@ class StuckPods:
         for pod in tenant.stuck_pods or ():
             self._stuck[pod.host].append(pod)
 
+    def _earlier(self, host: str, dpu: str) -> Fact | None:
+        """Return the published fact, unless a list of the host's own pods replaces it."""
+        fact = self._remembered.get(dpu)
+        gap = self._tenant.pod_list_gap
+        if fact is None or gap is None or fact.reason not in _WAITS:
+            return fact
+        if gap.is_forbidden:
+            return fact._replace(remedy=_GRANT_LISTS)
+        return None if host in gap.listed_hosts else fact
+
     def show_fault(self, host: str, dpu: str) -> bool:
         """Return whether the host's stuck pods are too diverse for a mistake in one workload to explain them."""
-        if self._tenant.stuck_pods is None:
-            return dpu in self._remembered and self._remembered[dpu].reason == Reason.PODS_STUCK
+        earlier = self._earlier(host, dpu)
+        if earlier and earlier.reason == Reason.PODS_STUCK:
+            return True
         return len({pod.workload for pod in self._stuck.get(host, ()) if pod.lacks_default_network}) > 1
 
     def fact(self, dpu: str, record: HostService | None) -> Fact | None:
         """Return the fact for a DPU, or None if its host has no such pods."""
-        earlier = self._remembered.get(dpu)
+        earlier = self._earlier(record.host if record else "", dpu)
         if record is None:
             return None if self._tenant.nodes else earlier
         if record.evidence.service is Service.UNUSED:

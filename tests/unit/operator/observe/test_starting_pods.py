@@ -2,14 +2,17 @@
 
 import asyncio
 import contextlib
+import datetime as dt
 
 import pytest
 
 from dpu_operator.kube.budget import OverBudget
 from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.model.pod_waits import ListGap
 from dpu_operator.observe.watches import starting_pods
-from tests.unit.operator.server import ApiServer
-from tests.unit.operator.waiting_pods import HOST, rejected
+from tests.unit.operator.server import ApiServer, object_ref
+from tests.unit.operator.waiting_pods import HOST, rejected, waiting
+from tests.unit.operator.worlds import NOW
 
 
 @pytest.fixture
@@ -60,7 +63,7 @@ async def test_unreadable_pods_are_retried_rarely(tenant, error):
     tenant.error = error
     async with polling(tenant) as poller:
         await asyncio.sleep(1100)
-        assert poller.stuck == ()
+        assert poller.gap == ListGap(is_forbidden=isinstance(error, ApiError))
         assert len(tenant.lists) == 4
 
 
@@ -85,3 +88,36 @@ async def test_suspected_hosts_are_listed_in_rotation(tenant):
         tenant.objects.clear()
         await asyncio.sleep(90)
         assert poller.finished == ()
+
+
+@pytest.fixture
+async def crowded(tenant, monkeypatch):
+    """Two pods on another node fill the list, and hide a stuck one."""
+    monkeypatch.setattr(starting_pods, "LIMIT", 2)
+    loop = asyncio.get_running_loop()
+    tenant.now = lambda: NOW + dt.timedelta(seconds=loop.time())
+    for pod in (waiting("a-1", host="worker-0"), waiting("a-2", host="worker-0"), waiting("web-1")):
+        tenant.put(pod)
+    return tenant
+
+
+async def test_stuck_host_is_listed_separately_if_others_fill_the_list(crowded):
+    async with polling(crowded) as poller:
+        poller.want(crowded.access, frozenset(), frozenset({HOST, "worker-0"}))
+        await asyncio.sleep(30)
+        assert poller.gap == ListGap()
+        await asyncio.sleep(30)
+        assert HOST in {pod.host for pod in poller.stuck}
+        crowded.remove(object_ref(waiting("web-1")))
+        await asyncio.sleep(30)
+        assert HOST not in {pod.host for pod in poller.stuck}
+        assert poller.gap.listed_hosts == {HOST}
+
+
+async def test_first_complete_list_does_not_clear_a_hidden_pod(crowded):
+    async with polling(crowded) as poller:
+        await asyncio.sleep(60)
+        for name in ("a-1", "a-2"):
+            crowded.remove(object_ref(waiting(name)))
+        await asyncio.sleep(30)
+        assert (poller.gap, poller.stuck) == (None, None)

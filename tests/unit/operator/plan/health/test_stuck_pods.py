@@ -8,6 +8,7 @@ import pytest
 
 from dpu_operator.model.clusters import DrainPermissions
 from dpu_operator.model.leases import HostLeases
+from dpu_operator.model.pod_waits import ListGap
 from dpu_operator.observe.scope import operand_pod, polled_pod
 from dpu_operator.plan.health.pod_connections import Waits, as_finished
 from dpu_operator.plan.maintenance.reboots import EVICT
@@ -196,3 +197,30 @@ def test_hung_start_does_not_show_that_traffic_has_stopped(lease_age):
 @pytest.mark.parametrize("fault", [{"started": False}, {"others_ready": False}, {"lease_age": 900}], ids=str)
 def test_other_unready_pods_freeze_the_traffic(fault):
     assert faults.record(with_unready_ovnkube(**fault)).host_service.traffic == "Frozen"
+
+
+def test_too_large_list_changes_only_one_condition():
+    world = site(pod_list_gap=ListGap())
+    (changed,) = set(world.plan().conditions) - set(site().plan().conditions)
+    assert (changed.type, changed.status, changed.reason) == ("HostPodsConnected", "Unknown", "TooManyStartingPods")
+    assert seen_by_command(world).host_service.is_available
+
+
+def test_forbidden_list_changes_no_condition():
+    assert site(pod_list_gap=ListGap(is_forbidden=True)).plan().conditions == site().plan().conditions
+
+
+@pytest.mark.parametrize(
+    ("gap", "evidence"),
+    [
+        (ListGap(), "PodsStuck"),
+        (ListGap(is_forbidden=True), "PodsStuck"),
+        (ListGap(listed_hosts=frozenset({faults.HOST})), "ReadyPod"),
+    ],
+)
+def test_host_stays_stuck_until_its_pods_are_listed(gap, evidence):
+    world = site(starting=[WAITS, waiting("db-1")])
+    world.report()
+    world.tenant = dataclasses.replace(world.tenant, stuck_pods=(), pod_list_gap=gap)
+    assert world.plan().stuck_hosts == {faults.HOST}
+    assert seen_by_command(world).host_service.evidence == evidence
