@@ -217,7 +217,10 @@ class _Evaluator:
             message = f"{dpu} has no ovnkube-node pod. {why.message if why else ''}".strip()
             fact = _of_whole_pool(subject, message, Reason.NO_POD, why.reason.course if why else Course.SLOW)
             return fact._replace(remedy=f"See `kubectl describe ds -n {quoted(namespace)} ovnkube-node`.")
-        if wait := self._waits.get(dpu):
+        wait = self._waits.get(dpu)
+        # The fact about the host's pods has the remedy for stuck ones, and their alert needs it as the cause.
+        is_stuck = self._service(wait.host).evidence is Evidence.PODS_STUCK if wait else False
+        if wait and not (is_stuck and wait.reason is Reason.WAITING_FOR_HOST):
             state = State.UNHEALTHY if wait.blocks else State.CHANGING
             state = State.WAITING if wait.reason is Reason.WAITING_FOR_HAND_OVER else state
             return Fact(subject, state, f"On {dpu} {wait.what}.", wait.reason, f"{wait.remedy}.")

@@ -20,7 +20,6 @@ from dpu_operator.plan.health import capacity, findings, records, service
 from dpu_operator.plan.health.capacity import Capacity
 from dpu_operator.plan.health.causes import independent
 from dpu_operator.plan.health.hosts import Hosts
-from dpu_operator.plan.health.stuck_pods import stuck_dpus
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
@@ -107,10 +106,7 @@ def _waits(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping) -> 
         unsettled = (pod for pod in infra.pods if not _is_settled(pod, nodes.named(text_at(pod, "spec", "nodeName"))))
         infra = dataclasses.replace(infra, pods=tuple(unsettled))
     topology = next((each for each in Topology if each.value == text_at(infra.config, "status", "topology")), None)
-    stuck = stuck_dpus(infra, tenant, mapping.tenant_nodes)
-    return waiting.waits(
-        infra, tenant, daemon_set=daemon_set, mapped=mapping.tenant_nodes, topology=topology, stuck=stuck
-    )
+    return waiting.waits(infra, tenant, daemon_set=daemon_set, mapped=mapping.tenant_nodes, topology=topology)
 
 
 def _is_settled(pod: Obj, node: Obj | None) -> bool:

@@ -259,6 +259,7 @@ def test_stuck_pods_of_an_earlier_batch_stop_the_rollout(remedy):
     assert reason == "RolloutStopped"
     assert f"at 2 of 3 DPUs, since {first} does" in message
     assert "does not connect the new pods" in message
+    assert fleet.world.plan().counts.unwell == {first: "PodsStuck"}
     if remedy == "pods start":
         stick_pods(fleet, [])
         finish(fleet)
