@@ -117,6 +117,8 @@ def by_conditions(written: Sequence[Obj], now: dt.datetime) -> tuple[Trouble, ..
         return Trouble(reasons[each.type], each.message, moves, each.reason in _OF_SINGLE_DPUS, each.type)
 
     parts = [c for c in conditions if c.type not in summary.TYPES and c.status is not summary.good_status(c.type)]
+    # Any user of the tenant can cause this, and it says nothing about a DPU.
+    parts = [each for each in parts if each.reason is not Reason.TOO_MANY_STARTING_PODS]
     failing = list(filter(summary.is_failing, parts))
     persistent = summary.by_priority(filter(is_persistent, failing))
     first = [each for each in conditions if each.reason is Reason.REMOVING][:1]

@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from dpu_operator.commands.status.plan.trouble import by_conditions
 from dpu_operator.model.clusters import DrainPermissions
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.pod_waits import ListGap
@@ -204,6 +205,7 @@ def test_too_large_list_changes_only_one_condition():
     (changed,) = set(world.plan().conditions) - set(site().plan().conditions)
     assert (changed.type, changed.status, changed.reason) == ("HostPodsConnected", "Unknown", "TooManyStartingPods")
     assert seen_by_command(world).host_service.is_available
+    assert by_conditions(world.config["status"]["conditions"], NOW) == ()
 
 
 def test_forbidden_list_changes_no_condition():
