@@ -31,19 +31,16 @@ STATE = run.RESULTS / "release-check"
 BUILD = (run.BUILD,)
 NEWEST = {binaries.OLDEST_KUBERNETES: binaries.NEWEST}
 """Otherwise the lab's version would depend on which modules are left to run."""
-REAL_OVNKUBE = " ".join(
-    f"tests/ovn/test_{name}.py"
-    for name in ("path", "verify", "primary_network", "certificates", "other_card", "ovnkube")
-)
-WITHOUT_THEM = " ".join(f"--ignore={path}" for path in REAL_OVNKUBE.split()[:-1])
+REAL_OVNKUBE = "tests/pod_path tests/ovn/test_ovnkube.py"
+NEIGHBOURS = ("DPU_MULTUS", "DPU_DEVICE_PLUGIN")
 
 
 @dataclass(frozen=True)
 class Part:
-    """A phase that is skipped without the environment `variable`, and that uses the results of the parts in `after`."""
+    """A phase that is skipped unless its `variables` are set, and that uses the results of the parts in `after`."""
 
     phase: Phase
-    variable: str = ""
+    variables: tuple[str, ...] = ()
     after: tuple[str, ...] = ()
     reads_every_test: bool = False
     uses: str = ""
@@ -57,8 +54,13 @@ PARTS = (
     Part(Phase("properties", tests=f"-n {CORES + 1} -m hypothesis --hypothesis-profile=many tests/unit tests/wire")),
     Part(Phase("cluster", before=BUILD, tests=f"-n 4 {BY_FILE} tests/cluster"), environment=NEWEST),
     Part(Phase("install", before=BUILD, tests=f"-n 4 {BY_FILE} tests/install tests/lab"), uses="DPU_OLM_V1"),
-    Part(Phase("ovn", tests=f"-n {4 * CORES} {WITHOUT_THEM} tests/ovn tests/boot")),
-    Part(Phase("ovnkube", before=BUILD, tests=REAL_OVNKUBE), variable="DPU_OVNKUBE"),
+    Part(Phase("ovn", tests=f"-n {4 * CORES} tests/ovn tests/boot")),
+    Part(Phase("ovnkube", before=BUILD, tests=REAL_OVNKUBE), variables=("DPU_OVNKUBE", *NEIGHBOURS)),
+    Part(
+        Phase("old-ovnkube", before=BUILD, tests=REAL_OVNKUBE),
+        variables=("DPU_OLD_OVNKUBE", *NEIGHBOURS),
+        environment={"DPU_OVNKUBE": os.environ.get("DPU_OLD_OVNKUBE", "")},
+    ),
     Part(
         Phase("images", before=BUILD, tests=f"-n {CORES + 1} {BY_FILE} tests/nodes tests/images tests/browser"),
         environment=NEWEST,
@@ -154,8 +156,8 @@ def _saved(file):
 
 
 def _run(part, files, commit):
-    if part.variable and not os.environ.get(part.variable):
-        return {"result": "skipped", "notes": [f"{part.variable} is not set"]}
+    if unset := [name for name in part.variables if not os.environ.get(name)]:
+        return {"result": "skipped", "notes": [f"{name} is not set" for name in unset]}
     if missing := [name for name in part.after if _saved(files[name])["result"] != "passed"]:
         return {"result": "not run", "notes": [f"it needs the part {name}" for name in missing]}
     history = History(files[part.phase.name].with_name(f"{part.phase.name}.json"), _module_hashes(part))

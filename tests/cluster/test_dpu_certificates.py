@@ -1,7 +1,7 @@
 """How a DPU gets its certificate, and what a stolen one can do, on real API servers.
 
 The start script, the agent's reporter, the operator and the tenant's signer are real.
-`tests/ovn/test_certificates.py` also has the real approver and webhook.
+`tests/pod_path/test_certificates.py` also has the real approver and webhook.
 """
 
 import contextlib

@@ -19,6 +19,7 @@ from dpu_operator.model.consent import FOR_ALL
 from dpu_operator.model.objects import UNSERVED_TAINT
 from dpu_operator.plan.nodes.host_label import FAILURE
 from tests.cluster import health, root_cause
+from tests.cluster.printed_files import follow_comments
 from tests.cluster.test_conditions import report
 from tests.install.releases import Release
 from tools import yamlfiles
@@ -38,17 +39,6 @@ GIT = directories.REPOSITORY / "examples" / "gitops"
 ROLLED_OUT = "HostsRolledOut"
 FIRST, SECOND, THIRD = HOSTS
 WRITES = ("create", "patch", "update", "delete")
-
-
-def follow_comments(cluster, file):
-    """Run the commands in the comments of a printed file. The example tenant has its ConfigMap already."""
-    commands = re.findall(r"(?m)^# +(kubectl (?!create configmap).*)", file.read_text())
-    kubectl = shlex.join([str(binaries.path("kubectl")), f"--kubeconfig={cluster.admin_kubeconfig}"])
-    for command in commands:
-        script = command.replace("kubectl ", f"{kubectl} ").replace("FILE", shlex.quote(str(file)))
-        done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
-    return commands
 
 
 class Site:

@@ -26,8 +26,8 @@ _RESTART = "systemctl restart --job-mode=ignore-dependencies"
 @pytest.fixture(scope="module")
 def running_site(tmp_path_factory):
     with contextlib.ExitStack() as stack:
-        program = os.environ.get("DPU_OVNKUBE")
-        tenant = RealTenant(tmp_path_factory.mktemp("tenant"), program) if program else StandInTenant()
+        is_real = os.environ.get("DPU_OVNKUBE")
+        tenant = RealTenant(tmp_path_factory.mktemp("tenant")) if is_real else StandInTenant()
         stack.callback(tenant.stop)
         site = Site(tenant)
         stack.callback(site.vm.remove)

@@ -16,7 +16,7 @@ from tools.lab.cluster.client import ApiError, name_of
 from tools.lab.realnode import PROGRAM, python_path
 from tools.programs import directories
 
-COMMITS = {"0.3.0": "f1ca25a5", "0.2.0": "bebc1074", "59f2e87": "59f2e87", "156ae1e": "156ae1e"}
+COMMITS = {"0.4.0": "66e494c1", "0.3.0": "f1ca25a5", "0.2.0": "bebc1074", "59f2e87": "59f2e87", "156ae1e": "156ae1e"}
 
 
 @dataclass(frozen=True)

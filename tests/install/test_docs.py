@@ -157,7 +157,7 @@ def hand_the_hosts_over(stage, reader):
     assert "creates SriovNetworkNodePolicy" in reader.run_block("hosts prepare --tenant")
     assert "failed" not in reader.run_block("hand-over dpu-host-0 --dry-run")
     assert reader.run_block("hand-over dpu-host-0 --timeout").endswith(f"provides the network of {HOSTS[0]}.\n")
-    # The lab's pods are simulated, and can't send traffic. tests/ovn/test_verify.py covers the verification.
+    # The lab's pods are simulated, and can't send traffic. tests/pod_path/test_verify.py covers the verification.
     assert reader.run_block("hand-over --all", timeout="no-verify --timeout").endswith("3 of 3 hosts done.\n")
     assert reader.run_block("hosts list").count("  Served") == len(HOSTS)
     for host in HOSTS:

@@ -53,7 +53,7 @@ def test_commands_of_the_topic_pages_work(stage, topics):
 
     assert "features" in topics.run_block("--upgrade-to 4.22.1", **{"4.22.1": "4.20.3"})
     topics.skip_block("--primary-networks", "the next test has a release for it")
-    topics.skip_block("kind: UserDefinedNetwork", "tests/ovn/test_primary_network.py applies it with a real ovnkube")
+    topics.skip_block("kind: UserDefinedNetwork", "tests/pod_path/test_primary_network.py applies it")
     assert topics.left == []
 
 

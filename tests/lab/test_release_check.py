@@ -124,7 +124,7 @@ def test_part_runs_again_with_a_real_program(check, monkeypatch):
 
 
 def test_skipped_part_runs_once_its_variable_is_set(check, monkeypatch):
-    real = part("real", variable="REAL_PROGRAM")
+    real = part("real", variables=("REAL_PROGRAM",))
     assert check(real) == (0, {"real": "skipped REAL_PROGRAM is not set"})
     monkeypatch.setenv("REAL_PROGRAM", "yes")
     assert check(real) == (0, {"real": "passed 0 min"})

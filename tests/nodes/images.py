@@ -1,5 +1,6 @@
 """The images that the nodes pull: the product's as they are built, and variants for what the nodes lack."""
 
+import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -39,10 +40,15 @@ class Images:
     def operator(self, registry):
         return registry.archive("dpu/dpu-operator", self.operator_archive)
 
-    def operator_with(self, registry, code):
+    def operator_with(self, registry, code, *layers):
         """The operator's image, which runs some Python code first."""
         start = ["python", "-c", f"{code}\nfrom dpu_operator.cli import main\nraise SystemExit(main())"]
-        return registry.runnable("dpu/dpu-operator", base=self.operator_archive, entrypoint=start)
+        return registry.runnable("dpu/dpu-operator", base=self.operator_archive, layers=layers, entrypoint=start)
+
+    def operator_of_release(self, registry, release):
+        """The operator's image with the code of an unpacked earlier `Release`."""
+        layer = subprocess.check_output(["tar", "-cC", release.folder, "operator", "shared"])
+        return self.operator_with(registry, "import sys; sys.path[:0] = ['/operator', '/shared']", layer)
 
     def agent(self, registry):
         return registry.archive("dpu/dpu-agent", self.agent_archive)

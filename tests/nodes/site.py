@@ -35,12 +35,15 @@ def containers(pod):
 
 
 @contextlib.contextmanager
-def opened(folder):
-    """Start both clusters, without nodes."""
+def opened(folder, *, tenant_network=False):
+    """Start both clusters, without nodes. With `tenant_network`, the caller runs ovnkube and its approver."""
     images = Images.build()
     helm = Helm(folder, folder / "lab/infra/direct.kubeconfig")
     shell = Shell(helm, folder, variables={"NO_PROXY": network.GATEWAY})
-    with node_lab(folder / "lab") as lab, approving(lab.tenant.admin):
+    with (
+        node_lab(folder / "lab", tenant_network=tenant_network) as lab,
+        contextlib.nullcontext() if tenant_network else approving(lab.tenant.admin),
+    ):
         yield Site(lab, shell, images)
     rbac_audit.save_requests(lab)
     for data in ("infra/etcd", "tenant/etcd"):
@@ -76,12 +79,13 @@ class Site:
         (self.shell.folder / "dpu-agent.digest").write_text(agent_digest)
         self.shell.run(manual("without-openshift.md", "## Steps")[0])
 
-    def add_tenant(self, **spec):
+    def add_tenant(self, *options, **spec):
         admin = self.lab.tenant.network_access("admin", "system:masters")
         (self.shell.folder / "tenant-admin.kubeconfig").write_text(admin.kubeconfig())
         (self.shell.folder / "tenant-1.yaml").write_text(yaml.safe_dump(config(**spec)))
         self.shell.run(f"kubectl annotate node {DPU} dpu.openshift.io/tenant-node={HOST}")
-        self.shell.run(manual("add-tenant.md", "## With one command")[0].strip() + " --yes")
+        command = manual("add-tenant.md", "## With one command")[0].strip()
+        self.shell.run(" ".join([command, "--yes", *options]))
 
     def upgrade(self, *options):
         """Run `helm upgrade` with the values of the installation and these options."""

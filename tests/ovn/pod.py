@@ -57,8 +57,6 @@ class Machine:
         self.image = image
         self.files = folder / "host"
         self.containers = []
-        self.mounts = []
-        """The source and target of mounts that all containers get, such as devices."""
         for path in ("run/openvswitch", "run/netns", "run/systemd/private", "etc/systemd/system", "dev"):
             (self.files / path).mkdir(parents=True)
         (self.files / "dev" / "log").touch()
@@ -168,7 +166,7 @@ class Container:
         for path in self.machine.image.visible:
             lines += [f"mkdir -p {root}{path}", f"mount --rbind {path} {root}{path}"]
         own = (self.folder / "termination-log", "/dev/termination-log")
-        for source, target in (*self.machine.mounts, *self.mounts, own):
+        for source, target in (*self.mounts, own):
             inside = f"{root}{target}"
             lines.append(
                 f"if [ -d {source} ]; then mkdir -p {inside}; else mkdir -p $(dirname {inside}); touch {inside}; fi"

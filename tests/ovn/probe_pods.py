@@ -8,7 +8,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-from tests.ovn.real.network import in_namespace
+from tests.ovn.namespaces import in_namespace
 
 _RESULT_FILE = "/dev/termination-log"
 _START = 'mount --bind "$0" /etc/resolv.conf && exec setpriv --reuid=65534 --regid=65534 --clear-groups "$@"'
@@ -50,7 +50,7 @@ class Probe:
 
 
 @contextlib.contextmanager
-def name_server(pid, resolve):
+def name_server(network, resolve):
     """Serve A records in a network namespace. `resolve` returns the address of a name, or None."""
 
     def bind():
@@ -63,7 +63,7 @@ def name_server(pid, resolve):
             while (received := udp.recvfrom(512))[0]:
                 udp.sendto(_response(received[0], resolve), received[1])
 
-    with in_namespace(pid, bind) as udp:
+    with in_namespace(network, bind) as udp:
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
         try:

@@ -9,10 +9,10 @@ import pytest
 
 from dpu_operator.hosts.verify import probe_objects, traffic
 from dpu_operator.hosts.verify.diagnosis import TrafficResults, traffic_lines
+from tests.ovn.namespaces import fetch_name, network_of
+from tests.ovn.network import Router, configure_address, ip
 from tests.ovn.pod import Machine
 from tests.ovn.probe_pods import Probe, name_server
-from tests.ovn.real.network import Router, configure_address, ip
-from tests.ovn.real.workload import fetch_name
 from tools.programs.waiting import eventually
 
 HOST, WORKER, UNUSED = "192.0.2.31", "192.0.2.21", "192.0.2.99"
@@ -61,10 +61,14 @@ def verify(switch, tmp_path, usr, monkeypatch):
             stack.callback(machine.stop)
             switch.plug_in(machine, "eth0", name)
             configure_address(machine, "eth0", address)
-        stack.enter_context(name_server(machines["worker"].pid, {"worker-server.s.svc.cluster.local": WORKER}.get))
+        stack.enter_context(
+            name_server(network_of(machines["worker"]), {"worker-server.s.svc.cluster.local": WORKER}.get)
+        )
         for pod in probe_objects.servers(LAYOUT, source, cluster_ip=WORKER):
             start(pod)
-        eventually(lambda: all("server" in fetch_name(switch.pid, each, probe_objects.PORT) for each in (HOST, WORKER)))
+        eventually(
+            lambda: all("server" in fetch_name(network_of(switch), each, probe_objects.PORT) for each in (HOST, WORKER))
+        )
         yield run
 
 

@@ -1,16 +1,25 @@
 """What the DPU's ovnkube knows of its host: a file for the stand-in, or a real tenant for a real ovnkube."""
 
+import contextlib
 import json
+import socket
 import tempfile
 from pathlib import Path
 
 from dpu_operator.model.clusters import TenantKey
 from tests.dpu.matrix import GUEST
 from tests.nodes.images import OVN
+from tests.nodes.site import HOST
+from tests.ovn import image
 from tests.ovn.image import STAND_IN
-from tests.ovn.real.cluster import HOST, WEBHOOKS, WORKER, Cluster
-from tests.ovn.real.ovnkube import Ovnkube
+from tests.ovn.namespaces import in_namespace, network_of
+from tests.ovn.pod import Machine
+from tests.pod_path.lab import tenant_config
+from tests.pod_path.lab.images import Ovnkube
 from tests.unit.operator.plan import worlds
+from tools.lab.cluster.client import annotations_of, name_of
+from tools.lab.cluster.proxy import ProxyThread
+from tools.lab.lab import Lab
 from tools.lab.nodes import system
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs import artifacts
@@ -67,26 +76,35 @@ class StandInTenant:
         pass
 
 
-class RealTenant(Cluster):
+class RealTenant:
     """The tenant's API server with ovnkube's cluster manager. It writes what the host's own ovnkube would."""
 
-    def __init__(self, folder, program):
-        root = Path(program).resolve().parents[2]
-        assert (root / "bin/bash").exists(), f"{root} has no bin/bash. The guest needs a complete image."
-        super().__init__(folder, Ovnkube(program, folder / "image"))
+    def __init__(self, folder):
+        self.ovnkube = Ovnkube()
         self.disk = folder / "image.ext4"
-        _write_disk(root, self.disk)
-        self.start()
+        _write_disk(self.ovnkube.root, self.disk)
+        self._running = contextlib.ExitStack()
+        self.lab = self._running.enter_context(Lab(folder / "lab"))
+        self.tenant = self.lab.tenant.admin
+        self.lab.tenant.start_controller_manager("endpointslice,serviceaccount")
+        text = tenant_config.install(self.tenant, self.ovnkube, self.lab.tenant.url)
         conf = self.tenant.get("v1/ConfigMap", "ovnkube-config", NAMESPACE)
         tenant = worlds.at_release(worlds.example_tenant(), self.ovnkube.release)
         tenant = worlds.with_object(tenant, TenantKey.OVNKUBE_CONFIG, conf)
         self.plan = worlds.planned(tenant, worlds.example_infra(ovnKubeImage="ovnkube"))
         self.kubeconfig = self.lab.tenant.access("ovnkube", ("system:masters",)).kubeconfig()
+        self._report_host()
+        self._start_cluster_manager(folder, text)
 
-    def _start_identity(self):
+    def stop(self):
+        self._running.close()
+
+    def _report_host(self):
         """Do without node identity, and report the host before the cluster manager can give it another subnet."""
-        self.tenant.delete(*WEBHOOKS)
-        self.tenant.delete("v1/Node", WORKER)
+        self.tenant.delete(*tenant_config.WEBHOOKS)
+        for name in set(map(name_of, self.tenant.list("v1/Node"))) - {HOST}:
+            self.tenant.delete("v1/Node", name)
+        examples = dict.fromkeys(annotations_of(self.tenant.get("v1/Node", HOST)))
         annotations = {
             "k8s.ovn.org/node-subnets": {"default": [SUBNET]},
             "k8s.ovn.org/primary-dpu-host-addr": {"ipv4": _HOST_ADDRESS},
@@ -94,19 +112,31 @@ class RealTenant(Cluster):
             "k8s.ovn.org/node-mgmt-port": {"default": {"PfId": 0, "FuncId": 0}},
         }
         metadata = {
-            "annotations": {key: json.dumps(value) for key, value in annotations.items()},
+            "annotations": examples | {key: json.dumps(value) for key, value in annotations.items()},
             "labels": {"k8s.ovn.org/dpu-host": ""},
         }
         self.tenant.patch("v1/Node", HOST, {"metadata": metadata})
         addresses = [{"type": "InternalIP", "address": guest.HOST_ADDRESS}]
         self.tenant.patch("v1/Node", HOST, {"status": {"addresses": addresses}}, subresource="status")
 
-    def _start_operator(self):
-        """The pod is rendered without the operator's process, which leaves the processors to the guest."""
+    def _start_cluster_manager(self, folder, conf):
+        master = Machine(folder / "master-0", image.from_unpacked(folder / "image", self.ovnkube.root / "usr"))
+        self._running.callback(master.stop)
+        ports = self.lab.tenant.ports
+        listener = in_namespace(network_of(master), socket.create_server, ("127.0.0.1", ports.proxy))
+        self._running.callback(ProxyThread(ports.proxy, ports.api, listener).close)
+        files = {"ovnkube.conf": conf, "kubeconfig": self.kubeconfig, "ca.crt": self.lab.tenant.authority.cert}
+        for name, text in files.items():
+            master.path(f"/etc/{name}").write_text(text)
+        # ovnkube requires a token, whatever the kubeconfig contains.
+        master.service(
+            "cluster-manager", "env", "K8S_TOKEN=unused", "ovnkube", "--init-cluster-manager=master-0",
+            "--config-file=/etc/ovnkube.conf", "--k8s-kubeconfig=/etc/kubeconfig", "--k8s-cacert=/etc/ca.crt",
+            "--gateway-v4-masquerade-subnet=169.254.0.0/17",
+            *self.ovnkube.if_supported("--enable-interconnect").split(),
+        )  # fmt: skip
 
     def connect(self, machine):
-        if not isinstance(machine, guest.DpuVm):
-            return super().connect(machine)
         ports = self.lab.tenant.ports
         proxy = f"/lib/systemd/systemd-socket-proxyd {guest.HOST}:{ports.api}"
         machine.service("tenant-api", f"exec systemd-socket-activate --listen=127.0.0.1:{ports.proxy} {proxy}")

@@ -21,6 +21,8 @@ _TENANT_CONTROLLERS = (
     "root-ca-certificate-publisher", "serviceaccount",
 )  # fmt: skip
 """Without the DaemonSet controller: the tenant's own ovnkube does not run, and keeps the status of its files."""
+_NETWORK_CONTROLLERS = ("daemonset", "endpointslice", "job", "pod-garbage-collector", "taint-eviction")
+"""The additional controllers of a tenant that runs its own ovnkube and workloads."""
 
 
 def prepare() -> None:
@@ -34,20 +36,21 @@ def prepare() -> None:
 
 
 @contextlib.contextmanager
-def node_lab(folder: Path, *, with_tenant: bool = True) -> Iterator["NodeLab"]:
+def node_lab(folder: Path, *, with_tenant: bool = True, tenant_network: bool = False) -> Iterator["NodeLab"]:
     """Run a lab without nodes in a network of its own, which this thread joins for the duration of the block."""
     prepare()
-    with network.isolated(), NodeLab(folder, with_tenant=with_tenant) as lab:
+    with network.isolated(), NodeLab(folder, with_tenant=with_tenant, tenant_network=tenant_network) as lab:
         yield lab
 
 
 class NodeLab(Lab):
     """Plain Kubernetes as infra, and an OpenShift tenant in which nothing of ours exists yet."""
 
-    def __init__(self, folder: Path, *, with_tenant: bool) -> None:
+    def __init__(self, folder: Path, *, with_tenant: bool, tenant_network: bool = False) -> None:
         super().__init__(folder, with_tenant=with_tenant, openshift_infra=False)
         for cluster in self.clusters:
             cluster.node_network_address = network.GATEWAY
+        self._tenant_controllers = _TENANT_CONTROLLERS + (_NETWORK_CONTROLLERS if tenant_network else ())
         self.nodes: dict[str, Node] = {}
         (folder / "registry").mkdir()
         self.registry = Registry(folder / "registry", on_disk=True, listen="0.0.0.0")
@@ -86,7 +89,7 @@ class NodeLab(Lab):
 
     def _start_tenant(self, tenant: ControlPlane) -> None:
         self._fill_tenant(tenant)
-        tenant.start_controller_manager(",".join(f"{name}-controller" for name in _TENANT_CONTROLLERS))
+        tenant.start_controller_manager(",".join(f"{name}-controller" for name in self._tenant_controllers))
         tenant.start_scheduler()
         join.admit_kubelets(tenant)
 

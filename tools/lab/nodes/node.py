@@ -34,6 +34,15 @@ class Node:
     def running(self) -> bool:
         return self._power is not None and self._power.alive()
 
+    @property
+    def pid(self) -> int:
+        """The PID of the running node's systemd, as this machine sees it."""
+        return int((self.folder / power.PID_FILE).read_text())
+
+    def path(self, path: str) -> Path:
+        """Return where this machine finds a file of the running node. Absolute links in `path` would leave the node."""
+        return Path(f"/proc/{self.pid}/root{path}")
+
     def boot(self) -> None:
         """Switch the node on, and return when its systemd responds."""
         (self.folder / power.PID_FILE).unlink(missing_ok=True)

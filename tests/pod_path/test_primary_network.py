@@ -1,44 +1,38 @@
-"""A primary user-defined network on a host, with a real ovnkube from 4.23 on.
+"""A primary user-defined network on a host, with a real ovnkube from 4.23 on."""
 
-DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/testing.md.
-"""
-
+import functools
 import json
-import os
 import subprocess
 
 import pytest
 import yaml
 
 from dpu_operator.hosts.plan.virtual_functions import PRIMARY_LABEL
-from tests.ovn.real import workload
-from tests.ovn.real.cluster import HOST, WORKER
-from tests.ovn.real.ovnkube import Ovnkube
-from tests.ovn.real.site import ON_WORKER, Site
-from tests.ovn.real.worker import DPU_HOST, PODS_NAMESPACE
+from tests.nodes.site import HOST
+from tests.ovn.namespaces import fetch_name
+from tests.pod_path.lab import traffic, workloads
+from tests.pod_path.lab.images import Ovnkube
+from tests.pod_path.lab.machines import WORKER
+from tests.pod_path.lab.site import opened
 from tests.unit.docpages import blocks, page
 
 ATTACHMENT = "k8s.cni.cncf.io/v1/NetworkAttachmentDefinition"
-FOR_HOSTS, FOR_WORKERS = f"{PODS_NAMESPACE}-blue-hosts", f"{PODS_NAMESPACE}-blue-workers"
-"""Two namespaces of one network. The pod in each is named after it."""
+FOR_HOSTS, FOR_WORKERS = "blue-hosts", "blue-workers"
+"""Two namespaces of one network. The server in each is named after it."""
 
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     """A host that is handed over, and a primary network with one pod on it and one on an ordinary worker."""
-    if "DPU_OVNKUBE" not in os.environ:
-        pytest.skip("DPU_OVNKUBE is not set to a real ovnkube")
-    folder = tmp_path_factory.mktemp("site")
-    ovnkube = Ovnkube(os.environ["DPU_OVNKUBE"], folder / "image")
-    if not ovnkube.has_primary_networks:
+    if not Ovnkube().has_primary_networks:
         pytest.skip("this ovnkube is older than that of release 4.23")
-    with Site(folder, ovnkube) as running:
-        running.cluster.hosts("prepare", "--primary-networks=1")
-        running.cluster.hosts("hand-over", HOST, "--timeout=10m")
-        running.check_traffic("after the hand-over")
+    with opened(tmp_path_factory.mktemp("site")) as running:
+        running.hosts("prepare", "--primary-networks=1")
+        running.move_host("hand-over")
+        traffic.check(running, "after the hand-over")
         create_network(running)
-        running.create_pod(FOR_HOSTS, HOST, FOR_HOSTS)
-        running.create_pod(FOR_WORKERS, WORKER, FOR_WORKERS)
+        workloads.deploy(running, FOR_HOSTS, HOST, namespace=FOR_HOSTS)
+        workloads.deploy(running, FOR_WORKERS, WORKER, namespace=FOR_WORKERS)
         yield running
 
 
@@ -49,7 +43,7 @@ def has_vrfs():
 
 def create_network(site):
     """Create the objects of docs/primary-networks.md, and extend the network to a namespace for ordinary workers."""
-    tenant = site.cluster.tenant
+    tenant = site.tenant
     ((_, text),) = (each for each in blocks(page("primary-networks.md")) if "kind: UserDefinedNetwork" in each[1])
     for item in yaml.safe_load_all(text.replace(": shop", f": {FOR_HOSTS}")):
         tenant.create(item)
@@ -61,40 +55,44 @@ def create_network(site):
     tenant.create({"apiVersion": rendered["apiVersion"], "kind": rendered["kind"], **copy})
 
 
+def network_pod(site, name):
+    (pod,) = workloads.running(site, name, name)
+    return pod
+
+
 def network_address(site, name):
-    annotations = site.cluster.tenant.get("v1/Pod", name, name)["metadata"]["annotations"]
+    annotations = network_pod(site, name)["metadata"]["annotations"]
     return json.loads(annotations["k8s.ovn.org/pod-networks"])[f"{name}/blue"]["ip_address"].partition("/")[0]
 
 
 def check_network(site, when):
     """Wait until the network's pods reach each other, and check that the default network does not reach them."""
-    nodes = {FOR_HOSTS: site.host, FOR_WORKERS: site.worker}
-    site.wait(lambda: all(node.sandbox(name) for name, node in nodes.items()), f"the network's pods {when}")
+    for name in (FOR_HOSTS, FOR_WORKERS):
+        site.wait(functools.partial(workloads.running, site, name, name), f"the pod {name} {when}")
 
-    def fetch(client, server):
-        return workload.fetch_name(client.pid, network_address(site, server), workload.PORT)
+    def reaches(client, server):
+        return fetch_name(traffic.pod_network(site, client), network_address(site, server), workloads.PORT) == server
 
     for client, server in ((FOR_HOSTS, FOR_WORKERS), (FOR_WORKERS, FOR_HOSTS)):
-        sandbox = nodes[client].sandbox(client)
-        site.wait(lambda: fetch(sandbox, server) == server, f"traffic from {client} {when}")  # noqa: B023 - called now
-    assert fetch(site.worker.sandbox(ON_WORKER), FOR_HOSTS) != FOR_HOSTS
+        site.wait(functools.partial(reaches, network_pod(site, client), server), f"traffic from {client} {when}")
+    assert not reaches(traffic.server(site, traffic.ON_WORKER), FOR_HOSTS)
 
 
 def test_pods_of_the_network_reach_only_each_other(site):
     check_network(site, "on the new network")
-    assert len(site.host.sandbox(FOR_HOSTS).devices) == 2
-    site.check_traffic("on the default network")
+    details = json.loads(network_pod(site, FOR_HOSTS)["metadata"]["annotations"]["k8s.ovn.org/dpu.connection-details"])
+    assert len({each["vfId"] for each in details.values()}) == 2
+    traffic.check(site, "on the default network")
 
 
 def test_ovnkube_restarts_on_host_and_dpu(site):
     """With a single management function, ovnkube fails at these starts."""
     if not has_vrfs():
         pytest.skip("this kernel has no VRFs, without which ovnkube fails at these starts on any node")
-    site.host.restart_ovnkube()
-    site.wait(lambda: site.host.is_ready(DPU_HOST), "the host's restarted ovnkube")
-    with site.dpu.pod_stopped():
+    site.restart_hosts_ovnkube()
+    with site.dpu_pod_stopped():
         check_network(site, "while the DPU's pod is stopped")
-    site.wait(lambda: site.dpu.ready, "the DPU's new pod")
+    site.wait_dpu_pod()
     check_network(site, "after the restarts")
-    ports = json.loads(site.cluster.annotations(HOST)["k8s.ovn.org/node-mgmt-port"])
+    ports = json.loads(site.annotations(HOST)["k8s.ovn.org/node-mgmt-port"])
     assert sorted(port["FuncId"] for port in ports.values()) == [0, 1]
