@@ -20,7 +20,6 @@ from .apply import apply_step
 from .model import SwitchPlan, WatcherMemory, WatcherOptions
 from .observe import observe
 from .plan import add_restart, describe_repetition, plan_pass
-from .programs import ProgramError
 
 logger = logging.getLogger(__name__)
 
@@ -58,7 +57,7 @@ def _run_pass(options: WatcherOptions, memory: WatcherMemory) -> SwitchPlan:
     for step in plan.steps:
         try:
             apply_step(step)
-        except ProgramError as error:
+        except Exception as error:  # noqa: BLE001 - as above; the tenant's responses can be anything
             logger.warning("The step %s has failed: %s.", type(step).__name__, error)
     return plan
 

@@ -3,8 +3,9 @@
 import json
 import logging
 
-from .model import RELEASED, ClearHostTag, DeleteReleasedPort, PinHostMac, ReleasePort, SwitchStep
+from .model import RELEASED, ClearHostTag, DeleteReleasedPort, PinHostMac, ReleasePort, RetryWaitingPods, SwitchStep
 from .programs import run
+from .waiting_pods import retry_waiting_pods
 
 logger = logging.getLogger(__name__)
 
@@ -16,6 +17,8 @@ def apply_step(step: SwitchStep) -> None:
         _change_if(step.name, "sandbox", step.port.sandbox, *change)
     elif isinstance(step, DeleteReleasedPort):
         _change_if(step.name, "iface-id", RELEASED, "del-port", step.name)
+    elif isinstance(step, RetryWaitingPods):
+        retry_waiting_pods(step.tenant_node)
     elif isinstance(step, PinHostMac):
         logger.info("Pinning the host's MAC address %s to %s.", step.entry.mac, step.host_port)
         run("ovs-appctl", "fdb/add", step.bridge, step.host_port, step.entry.vlan, step.entry.mac)

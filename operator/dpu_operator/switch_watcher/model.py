@@ -132,8 +132,12 @@ class ClearLocalnetTag(NamedTuple):
     logical_port: str
 
 
+class RetryWaitingPods(NamedTuple):
+    tenant_node: str
+
+
 SwitchFinding = Union[SwitchChange, ReleasePort, DeleteReleasedPort]
-SwitchStep = Union[ReleasePort, DeleteReleasedPort, PinHostMac, ClearHostTag, ClearLocalnetTag]
+SwitchStep = Union[ReleasePort, DeleteReleasedPort, PinHostMac, ClearHostTag, ClearLocalnetTag, RetryWaitingPods]
 
 
 class SwitchPlan(NamedTuple):

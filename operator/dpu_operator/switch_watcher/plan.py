@@ -15,7 +15,7 @@ The switch is compared with its own earlier state, not with what ovnkube should 
 a release costs one restart, and can't cause a loop.
 """
 
-from typing import Dict, List, Mapping, Optional, Sequence
+from typing import Dict, Iterable, List, Mapping, Optional, Sequence, Set
 
 from . import ports
 from .model import (
@@ -24,6 +24,7 @@ from .model import (
     GatewayBridge,
     PinHostMac,
     ReleasePort,
+    RetryWaitingPods,
     StaticMac,
     SwitchChange,
     SwitchFinding,
@@ -109,6 +110,11 @@ def _plan_run(options: WatcherOptions, memory: WatcherMemory, state: SwitchState
     if has_just_started and options.has_own_zone and not options.has_gateway_vlan:
         steps.append(ClearLocalnetTag(f"{bridge.name}_{options.tenant_node}"))
 
+    # Until its start has finished, ovnkube may give a freed function to the next finished pod.
+    freed = _blocked_ports(memory.sightings) - _blocked_ports(findings)
+    if has_just_started or (state.has_started and freed):
+        steps.append(RetryWaitingPods(options.tenant_node))
+
     memory = ports.remember(memory, state, releases)._replace(
         has_started=state.has_started,
         facts={**facts, **memory.facts},
@@ -118,6 +124,11 @@ def _plan_run(options: WatcherOptions, memory: WatcherMemory, state: SwitchState
     if changes:
         return SwitchPlan(memory, tuple(steps), changes[0].message, must_restart=state.has_virtual_functions)
     return SwitchPlan(memory, tuple(steps), "" if state.has_started else _STARTING)
+
+
+def _blocked_ports(findings: Iterable[SwitchFinding]) -> Set[str]:
+    """Return the ports on which ovnkube rejects a new pod."""
+    return {finding.name for finding in findings if not isinstance(finding, SwitchChange)}
 
 
 def _facts_read(state: SwitchState, bridge: GatewayBridge) -> Dict[str, str]:

@@ -11,7 +11,7 @@ gateway_setting() {
 run_watcher() {
   GATEWAY=${1:-$(gateway_setting interface)}
   GATEWAY_VLANID=${GATEWAY_VLANID:-$(gateway_setting vlan-id)}
-  export GATEWAY GATEWAY_VLANID FAILURE METRICS_PORT NOT_READY RETRY_SECONDS RUN_OVN SYS_NET
+  export ACCESS_DIR GATEWAY GATEWAY_VLANID FAILURE METRICS_PORT NODE_PAIR NOT_READY RETRY_SECONDS RUN_OVN SYS_NET
   # The folder of the scripts is the watcher's package.
   cd "${HERE}/.." && exec_python -m "${HERE##*/}"
 }

@@ -15,6 +15,7 @@ from dpu_operator.switch_watcher.model import (
     PinHostMac,
     PluggedPort,
     ReleasePort,
+    RetryWaitingPods,
     StaticMac,
     SwitchState,
     WatcherMemory,
@@ -39,6 +40,7 @@ HEALTHY = SwitchState(
     functions={"vf1": "c1pf0vf1", "other": "c1pf0vf1"},
     logical_ports=NO_PODS | {"shop_web": "uid"},
 )
+RETRY = RetryWaitingPods("host-0")
 MARKED = {"vf1": WEB._replace(iface_id=RELEASED)}
 
 
@@ -174,7 +176,7 @@ def test_port_of_a_finished_pod_is_released_and_deleted(watcher):
     watcher.see(1, logical_ports=NO_PODS)
     watcher.see(1, logical_ports=NO_PODS, ports=MARKED)
     watcher.see(logical_ports=NO_PODS, ports={})
-    assert watcher.steps == [ReleasePort("vf1", WEB), DeleteReleasedPort("vf1")]
+    assert watcher.steps == [ReleasePort("vf1", WEB), DeleteReleasedPort("vf1"), RETRY]
     assert not watcher.has_restarted
 
 
@@ -183,6 +185,21 @@ def test_starting_ovnkube_gets_time_to_see_the_release(watcher):
     assert watcher.steps == []
     watcher.see(1, has_started=False, logical_ports=NO_PODS, ports=MARKED)
     assert watcher.steps == [DeleteReleasedPort("vf1")]
+
+
+def test_pods_are_retried_once_ovnkube_has_started():
+    watcher = Watcher()
+    watcher.see(has_started=False, logical_ports=NO_PODS, ports=MARKED)
+    watcher.see(has_started=False, logical_ports=NO_PODS, ports={})
+    assert RETRY not in watcher.steps
+    watcher.see(logical_ports=NO_PODS, ports={})
+    assert watcher.steps.count(RETRY) == 1
+
+
+def test_pods_are_retried_after_ovnkubes_own_cleanup(watcher):
+    watcher.see(1, logical_ports=NO_PODS)
+    watcher.see(logical_ports=NO_PODS, ports={})
+    assert watcher.steps == [RETRY]
 
 
 def test_interrupted_release_is_finished_before_the_next_start():
@@ -222,7 +239,8 @@ def test_mistaken_release_is_repaired(watcher, is_reconnected):
 def test_tags_are_removed_without_a_gateway_vlan(has_vlan):
     watcher = Watcher(OPTIONS._replace(has_gateway_vlan=has_vlan))
     watcher.see(bridge=BRIDGE._replace(host_tag=7))
-    assert watcher.steps == ([] if has_vlan else [ClearHostTag("pf0hpf"), ClearLocalnetTag("br-ex_host-0")])
+    removals = [] if has_vlan else [ClearHostTag("pf0hpf"), ClearLocalnetTag("br-ex_host-0")]
+    assert watcher.steps == [*removals, RETRY]
 
 
 def test_host_mac_is_moved_and_restored(watcher):

@@ -4,9 +4,9 @@ from http.server import ThreadingHTTPServer
 
 import pytest
 
-from dpu_operator.manifests.scripts import tenant_access
-from dpu_operator.manifests.scripts.tenant_access import AccessResult
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import bootstrap_secret
+from dpu_operator.switch_watcher import tenant_access
+from dpu_operator.switch_watcher.tenant_access import AccessResult
 from tests.unit.operator.hostile_kubeconfigs import CA, OTHER_CA, b64, with_cluster, with_user
 from tests.unit.operator.plan.ovnkube.tenant_api import Proxy, TenantApi, serving
 from tests.unit.operator.plan.tenant.identities import CERTIFICATE, decoded, infra_with, with_identity

@@ -8,7 +8,7 @@ Each command prints its finding, or nothing if it has none:
 | `certificate MOUNTED PAIR` | the tenant's `AccessResult` to the node's certificate |
 
 STARTED and MOUNTED are folders with the files of the bootstrap Secret. PAIR is the certificate and key of the node.
-This runs in the ovnkube image, so it uses only the standard library of Python 3.6.
+It runs as a single file, so it imports nothing from this package.
 """
 
 import base64
@@ -21,10 +21,11 @@ import ssl
 import sys
 import tempfile
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, Tuple
 from urllib.parse import unquote, urlsplit
 
 _TIMEOUT_SECONDS = 5
+_MAX_BYTES = 16 * 1024 * 1024
 _PARTIAL_CHAIN = 0x80000
 """OpenSSL's X509_V_FLAG_PARTIAL_CHAIN. Like Go, trust every certificate in the bundle, even if it is not a root."""
 
@@ -81,8 +82,7 @@ def is_cut_off(started: str, mounted: str, pair: str = "") -> bool:
 def query(folder: str, pair: str) -> AccessResult:
     """Read the tenant's Node as ovnkube would with the files in this folder."""
     try:
-        access = _read_node_identity(Path(folder), Path(pair)) if pair else _read_kubeconfig(Path(folder))
-        status = _get(access, f"/api/v1/nodes/{os.environ['TENANT_K8S_NODE']}")
+        status, _ = request(folder, pair, f"/api/v1/nodes/{os.environ['TENANT_K8S_NODE']}")
     except (OSError, ValueError, http.client.HTTPException):
         return AccessResult.UNREACHABLE
     return _BY_STATUS.get(status, AccessResult.INCONCLUSIVE)
@@ -115,18 +115,22 @@ def _decode(data: str) -> str:
     return base64.b64decode(data).decode("ascii", errors="ignore")
 
 
-def _get(access: _Access, path: str) -> int:
+def request(folder: str, pair: str, path: str, patch: str = "") -> Tuple[int, bytes]:
+    """Send a GET request or a merge patch as ovnkube would, and return the status and the body of the response."""
+    access = _read_node_identity(Path(folder), Path(pair)) if pair else _read_kubeconfig(Path(folder))
     server = urlsplit(access.server)
     host = server.hostname or ""
     context = _tls_context(access)
     headers = _header("Authorization", "Bearer", access.login) if access.login else {}
+    if patch:
+        headers["Content-Type"] = "application/merge-patch+json"
     with contextlib.closing(_connection(host, server.port or 443, access.proxy)) as connection:
         connection.connect()
         # HTTPSConnection can't verify another name than the one that it connects to.
         connection.sock = context.wrap_socket(connection.sock, server_hostname=access.server_name or host)
-        connection.request("GET", server.path + path, headers=headers)
+        connection.request("PATCH" if patch else "GET", server.path + path, patch or None, headers)
         with connection.getresponse() as response:
-            return response.status
+            return response.status, response.read(_MAX_BYTES)
 
 
 def _connection(host: str, port: int, proxy_url: str) -> http.client.HTTPConnection:
