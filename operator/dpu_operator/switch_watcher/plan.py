@@ -54,15 +54,16 @@ def plan_pass(options: WatcherOptions, memory: WatcherMemory, state: SwitchState
         # There is nothing to wait for, and ovnkube's own error is clearer.
         memory = memory._replace(may_start=True, has_started=state.has_started)
         return SwitchPlan(memory, problem="" if state.has_started else _STARTING)
-    if state.bridge is None:
+    bridge = state.bridge
+    if bridge is None:
         problem = f"Waiting for the host's port on {options.gateway}. See `dpu-agent status`."
         return SwitchPlan(memory._replace(sightings={}), problem=problem)
     if not memory.may_start:
-        return _plan_start(options, state, state.bridge)
+        return _plan_start(options, state, bridge)
     if f"k8s-{options.tenant_node}" not in (state.logical_ports or {}):
         # A database without even the management port is new, and says nothing about the pods.
         state = state._replace(logical_ports=None)
-    return _plan_run(options, memory, state, state.bridge)
+    return _plan_run(options, memory, state, bridge)
 
 
 def _plan_start(options: WatcherOptions, state: SwitchState, bridge: GatewayBridge) -> SwitchPlan:
