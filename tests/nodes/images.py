@@ -47,7 +47,7 @@ class Images:
 
     def operator_of_release(self, registry, release):
         """The operator's image with the code of an unpacked earlier `Release`."""
-        layer = subprocess.check_output(["tar", "-cC", release.folder, "operator", "shared"])
+        layer = subprocess.check_output(["tar", "-cC", release.folder, "operator", "shared", "systemd"])
         return self.operator_with(registry, "import sys; sys.path[:0] = ['/operator', '/shared']", layer)
 
     def agent(self, registry):
