@@ -33,6 +33,7 @@ def cleanup(site):
             machine.boot()
     workloads.remove(site, NEW)
     workloads.remove(site, ON_HOST)
+    delete_finished_pods(site)
 
 
 def new_pods_with_traffic(site):
@@ -68,10 +69,18 @@ def power_cut(site, first, second=None):
         second.boot()
 
 
+def delete_finished_pods(site):
+    site.kubectl("delete", "pod", "--field-selector=status.phase!=Pending,status.phase!=Running")
+
+
 def assert_rejected_and_replaced(site, pod):
     traffic.check(site, "with the replacement of the rejected pod")
     status = site.tenant.get("v1/Pod", name_of(pod), workloads.SHOP)["status"]
     assert (status["phase"], status["reason"]) == ("Failed", "UnexpectedAdmissionError")
+
+    # The site works again, but the operator still advises the deletion of the finished pods.
+    site.wait_condition("HostPodsConnected", "False", contains=name_of(pod), timeout=300)
+    delete_finished_pods(site)
     site.wait_ready()
 
 
@@ -127,4 +136,5 @@ def test_power_cut_of_the_dpu(site):
     assert not traffic.has_traffic(site, before)
     site.wait_condition("HostPodsConnected", "False", contains=name_of(before))
     traffic.check_new_pod(site, "after the deletion of that pod")
+    delete_finished_pods(site)
     site.wait_ready()
