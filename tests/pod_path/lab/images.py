@@ -2,6 +2,8 @@
 
 import functools
 import os
+import re
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -14,6 +16,7 @@ PROGRAMS = {
     "DPU_MULTUS": "usr/src/multus-cni/bin/multus-daemon",
     "DPU_DEVICE_PLUGIN": "usr/bin/sriovdp",
 }
+_LOADER, _SWITCH = "/lib64/ld-linux-x86-64.so.2", "/usr/sbin/ovs-vswitchd"
 _RELEASES = {
     "--simulate-dpu": "5.2.0-ec.1",
     "--dpu-node-lease-duration=40": "4.22.0",
@@ -60,8 +63,20 @@ class Ovnkube(Unpacked):
 
     def if_supported(self, flag):
         """Return the flag, or an empty string. With --version, ovnkube parses its flags and exits."""
-        command = ["unshare", "--net", f"--root={self.root}", "/usr/bin/ovnkube", flag, "--version"]
-        return flag if subprocess.run(command, capture_output=True, check=False).returncode == 0 else ""
+        return flag if self._run("/usr/bin/ovnkube", flag, "--version").returncode == 0 else ""
+
+    def copy_switch(self, folder):
+        """Copy ovs-vswitchd with its libraries and their loader, so that it runs on another system."""
+        libraries = re.findall(r"/\S+", self._run(_LOADER, "--list", _SWITCH).stdout)
+        assert libraries, f"{self.root} has no working {_SWITCH}."
+        folder.mkdir()
+        for path in (_SWITCH, *libraries):
+            resolved = self._run("/usr/bin/readlink", "-f", path).stdout.strip()
+            shutil.copy(f"{self.root}{resolved}", folder / Path(path).name)
+
+    def _run(self, *command):
+        in_image = ["unshare", "--net", f"--root={self.root}"]
+        return subprocess.run([*in_image, *command], capture_output=True, text=True, check=False)
 
 
 class Neighbours:

@@ -32,11 +32,13 @@ RemainAfterExit=yes
 ExecStart=bash {_GUEST}/network.sh {{}}
 """
 _AFTER_NETWORK = "[Unit]\nRequires=lab-network.service\nAfter=lab-network.service\n"
-_SWITCH = """\
+# The nodes' own Open vSwitch 3.1.0 aborts in its connection tracker (lib/conntrack.c, conn_update_state).
+_SWITCH = f"""\
 [Service]
 Type=simple
 ExecStart=
-ExecStart=/usr/sbin/ovs-vswitchd unix:/run/without-dpdk.sock --pidfile --disable-system
+ExecStart={_GUEST}/ovs/ld-linux-x86-64.so.2 --library-path {_GUEST}/ovs {_GUEST}/ovs/ovs-vswitchd \
+    unix:/run/without-dpdk.sock --pidfile --disable-system -vconsole:off -vsyslog:warn
 """
 _MASKED = ("kube-proxy", "openvswitch-switch", "ovs-record-hostname")
 _TUN = os.makedev(10, 200)
@@ -58,7 +60,8 @@ def start_router():
 class Machine(Node):
     """A node of the lab that is still switched off. `ports` are the last arguments of guest/network.sh."""
 
-    def __init__(self, lab, cluster, name, ports, cni_plugins=()):
+    def __init__(self, lab, cluster, name, ports, neighbours):
+        cni_plugins = neighbours.cni_plugins if cluster is lab.tenant else ()
         self.address = ADDRESSES[name]
         self._registry_port = lab.registry.port
         self._registry_proxy = None
@@ -77,6 +80,7 @@ class Machine(Node):
         (disk / "usr/lib/cni").mkdir(parents=True)
         for plugin in cni_plugins:
             shutil.copy(plugin, disk / "usr/lib/cni")
+        neighbours.ovnkube.copy_switch(Path(f"{disk}{_GUEST}/ovs"))
         # Open vSwitch needs it for the internal ports of its bridges, in the node's own network.
         os.mknod(f"{disk}{_GUEST}/tun", stat.S_IFCHR | 0o600, _TUN)
         system.hand_over(disk)
@@ -104,8 +108,8 @@ class Machine(Node):
 
 
 class Worker(Machine):
-    def __init__(self, lab, cni_plugins):
-        super().__init__(lab, lab.tenant, WORKER, (cards.PORT, "02:00:00:00:01:21"), cni_plugins)
+    def __init__(self, lab, neighbours):
+        super().__init__(lab, lab.tenant, WORKER, (cards.PORT, "02:00:00:00:01:21"), neighbours)
 
     def boot(self):
         super().boot()
@@ -115,8 +119,8 @@ class Worker(Machine):
 class Host(Machine):
     """It reaches everything through its DPU, including its API server."""
 
-    def __init__(self, lab, card, cni_plugins):
-        super().__init__(lab, lab.tenant, HOST, (cards.PORT, cards.PORT_MAC), cni_plugins)
+    def __init__(self, lab, card, neighbours):
+        super().__init__(lab, lab.tenant, HOST, (cards.PORT, cards.PORT_MAC), neighbours)
         self._card = card
 
     def boot(self):
@@ -134,8 +138,8 @@ class Host(Machine):
 
 
 class Dpu(Machine):
-    def __init__(self, lab, card):
-        super().__init__(lab, lab.infra, DPU, (cards.UPLINK, "02:00:00:00:02:31", cards.PORT_REPRESENTOR))
+    def __init__(self, lab, card, neighbours):
+        super().__init__(lab, lab.infra, DPU, (cards.UPLINK, "02:00:00:00:02:31", cards.PORT_REPRESENTOR), neighbours)
         self._card = card
 
     def boot(self):

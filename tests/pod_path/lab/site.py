@@ -53,9 +53,9 @@ class Site(nodes.Site):
         self._began = time.monotonic()
         self._network_operator = NetworkOperator(self.lab.tenant, neighbours)
         self._card = cards.Card()
-        self.worker = machines.Worker(self.lab, neighbours.cni_plugins)
-        self.host = machines.Host(self.lab, self._card, neighbours.cni_plugins)
-        self.dpu = machines.Dpu(self.lab, self._card)
+        self.worker = machines.Worker(self.lab, neighbours)
+        self.host = machines.Host(self.lab, self._card, neighbours)
+        self.dpu = machines.Dpu(self.lab, self._card, neighbours)
 
     def boot(self):
         self.lab.keep_tenant_nodes()
