@@ -99,6 +99,8 @@ class Card:
             _write_functions(self._host.path(SYSFS))
             for index in range(len(FUNCTIONS)):
                 plug(self._dpu, f"pf0vf{index}", wire=f"vf{index}-dpu", bridge=f"vf{index}")
+            # Open vSwitch in user space would set this by writing all flags, and could undo ovnkube's `up`.
+            ip(*(f"link set pf0vf{index} promisc on" for index in range(len(FUNCTIONS))), pid=self._dpu.pid)
             self.has_functions = True
         self.follow_host()
 
