@@ -10,7 +10,7 @@ import enum
 import re
 from typing import Self
 
-from dpu_operator.model.course import MAY_NOT_END, USUALLY_RESOLVES, Course
+from dpu_operator.model.course import Course
 
 
 class Reason(enum.StrEnum):
@@ -588,17 +588,3 @@ _BY_NAME = {str(reason): reason for reason in Reason}
 def known_reason(word: str) -> Reason:
     """Parse a reason from a status. One that only another operator release knows becomes NOT_OBSERVED_YET."""
     return _BY_NAME.get(word, Reason.NOT_OBSERVED_YET)
-
-
-_MAY_NEED_HELP = frozenset({
-    Reason.EVICTION_REFUSED, Reason.RECREATING_PODS, Reason.HANDING_OVER, Reason.TAKING_BACK,  # behind a budget
-    Reason.OTHER_HOSTS_AWAY, Reason.GATE_MISSING,  # behind an administrator's cordon
-    Reason.MACHINES_LEFT_OUT, Reason.WAITING_FOR_MAPPING, Reason.PODS_REFUSED,  # behind a label or an annotation
-    Reason.HAND_OVER_INCOMPLETE,  # behind a command that was interrupted
-})  # fmt: skip
-"""Waits that can be permanent although no component is broken, and then look the same as one that will end."""
-
-
-def outlook(reason: str) -> str:
-    """Return what to expect of a state that is in progress, or within its grace period."""
-    return MAY_NOT_END if reason in _MAY_NEED_HELP else USUALLY_RESOLVES

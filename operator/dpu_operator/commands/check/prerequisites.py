@@ -32,7 +32,7 @@ from dpu_operator.model.health import State
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import SECRET, Obj
 from dpu_operator.model.objects import Ref
-from dpu_operator.model.reasons import outlook
+from dpu_operator.model.outlook import outlook
 from dpu_operator.observe import credentials, networks, once, snapshot
 from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources

@@ -11,8 +11,9 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.model.course import Course
 from dpu_operator.model.health import Fact, Health, State, Subject
+from dpu_operator.model.outlook import outlook
 from dpu_operator.model.prose import listed
-from dpu_operator.model.reasons import known_reason, outlook
+from dpu_operator.model.reasons import known_reason
 from dpu_operator.model.shell import quoted
 from dpu_shared import console, firmware
 from dpu_shared.errors import UserError

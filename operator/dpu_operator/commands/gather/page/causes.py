@@ -9,7 +9,8 @@ from urllib.parse import urlencode
 from dpu_operator.commands.status.plan.trouble import Trouble
 from dpu_operator.model.course import Course
 from dpu_operator.model.health import State, Subject
-from dpu_operator.model.reasons import Reason, known_reason, outlook
+from dpu_operator.model.outlook import outlook
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.plan.conditions.summary import WARNINGS, good_status
 
 Data = Mapping[str, Any]
