@@ -262,6 +262,8 @@ KNOWN = {
     "flag provided but not defined: -zone": ("OvnKubeFailing", "older ovnkube"),
     'invalid transport "geneve": must be empty (default OVN overlay) or "no-overlay"': ("OvnKubeFailing", "transport"),
     "could not create node proxy healthz server: found empty env variable POD_NAME": ("OvnKubeFailing", "DaemonSet"),
+    "Changes to the switch have restarted ovnkube 3 times within an hour": ("OvnKubeFailing", "again and again"),
+    "The ovnkube image has no python3": ("OvnKubeFailing", "can't run in this image"),
     "need to specify a mode for ovnkube": ("OvnKubeFailing", "no node name"),
     "invalid encap IP 198.51.100.31: does not exist": ("OvnKubeFailing", "address for its tunnels"),
     "IPv6 mode is not supported on a DPU enabled node": ("OvnKubeFailing", "IPv6"),
