@@ -2,7 +2,7 @@
 
 | signal to the scripts | meaning |
 | --- | --- |
-| a line on standard output | ovnkube may start |
+| the line `wait` after each pass, and finally `start` | whether ovnkube may start |
 | its exit | ovnkube has to restart |
 | the file `NOT_READY` | the readiness probe prints it and fails |
 | the file `FAILURE` | the exit is intended. Unless the file is empty, the container fails with this error |
@@ -41,8 +41,8 @@ def main() -> None:
         if plan.must_restart:
             _report_restart(plan.problem)
             return
-        if plan.memory.may_start and not previous.memory.may_start:
-            os.write(sys.stdout.fileno(), b"\n")
+        if not previous.memory.may_start:
+            os.write(sys.stdout.fileno(), b"start\n" if plan.memory.may_start else b"wait\n")
         if _wait_for_script_exit(float(os.environ["RETRY_SECONDS"])):
             return
         previous = plan

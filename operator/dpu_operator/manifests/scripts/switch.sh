@@ -16,11 +16,14 @@ run_watcher() {
   cd "${HERE}/.." && exec_python -m "${HERE##*/}"
 }
 
+# Read the watcher's lines up to its latest. There is no timeout, because `read` loses a line that arrives just then.
 may_start() {
-  read -r -t "${RETRY_SECONDS}" -u "${WATCHER}" && return
-  # A greater status means a timeout. Otherwise the watcher has exited, and has logged why.
-  (($? > 128)) || exit 1
-  return 1
+  local line
+  while read -r -u "${WATCHER}" line; do
+    if [[ "${line}" == start ]]; then return 0; fi
+    read -r -t 0 -u "${WATCHER}" || return 1
+  done
+  exit 1 # the watcher has exited, and has logged why
 }
 
 has_watcher_exited() {

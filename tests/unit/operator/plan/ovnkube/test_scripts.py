@@ -326,7 +326,7 @@ def test_ovnkube_does_not_start_without_the_watcher(interconnect):
 
 
 def test_crash_of_the_watcher_is_reported(interconnect):
-    (interconnect.scripts / "__main__.py").write_text("print(flush=True)\nraise MemoryError")
+    (interconnect.scripts / "__main__.py").write_text("print('wait')\nprint('start')\nraise MemoryError")
     interconnect.fake("ovnkube", run=LINGER)
     assert interconnect.run()[0] == 1
     assert "watcher has failed" in (interconnect.folder / "termination-log").read_text()
@@ -380,7 +380,6 @@ def test_changed_input_restarts_ovnkube(interconnect, change):
 
 
 def test_change_during_startup_is_not_missed(interconnect):
-    interconnect.env["RETRY_SECONDS"] = "60"  # otherwise the wait for a slow watcher would notice the change first
     # Delay the first poll, which would stop a slow ovnkube before it has recorded its arguments.
     sleep = interconnect.stubs / "sleep"
     sleep.write_text('#!/bin/bash\nuntil grep -q lingers "$CALLS"; do /bin/sleep 0.02; done\nexec /bin/sleep "$@"\n')
