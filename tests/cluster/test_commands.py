@@ -14,6 +14,7 @@ from dpu_operator import cli
 from dpu_operator.kube import client
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.kinds import NODE
+from dpu_operator.model.objects import HASH_ANNOTATION
 from tests.cluster import health
 from tests.cluster.test_conditions import report
 from tools.lab.cluster.client import kind_of, name_of, namespace_of
@@ -295,6 +296,10 @@ def test_render_of_dump_matches_live_objects(dumped, capsys, monkeypatch):
         if item["kind"] == "Secret":
             continue  # derived from a kubeconfig, which dumps do not include
         live = stage.lab.infra.admin.get(kind_of(item), name_of(item), namespace_of(item))
+        if item["kind"] == "DaemonSet":
+            # These two hashes cover that Secret.
+            del item["metadata"]["annotations"][HASH_ANNOTATION]
+            del item["spec"]["template"]["metadata"]["annotations"]["dpu.openshift.io/hash-kubeconfig"]
         assert differing_paths(item, live, kind_of(item)) == []
         if "data" in item:
             assert item["data"] == live["data"]
