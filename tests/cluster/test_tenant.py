@@ -177,6 +177,12 @@ def is_account_recheck(request):
     return request.verb == "watch" and "ovnkube-config" in request.uri
 
 
+def is_poll(request):
+    """Leases and starting pods change too often to be watched."""
+    lists_pods_by_phase = (request.verb, request.resource) == ("list", "pods") and "status.phase" in request.uri
+    return request.resource == "leases" or lists_pods_by_phase
+
+
 def test_no_denied_requests_tenant_writes_or_polls(stage):
     health.delete_resource(stage)
     mark = audit.now()
@@ -191,11 +197,10 @@ def test_no_denied_requests_tenant_writes_or_polls(stage):
         "selfsubjectrulesreviews",
     }
     assert len(permission_check) <= 2
-    # The hosts' Leases are polled.
-    tenant = [each for each in tenant if each.resource != "leases"]
+    tenant = [each for each in tenant if not is_poll(each)]
     assert {each.verb for each in tenant} == {"list", "watch"}
     unnamed = {each.resource for each in tenant if "fieldSelector=metadata.name" not in each.uri}
-    assert unnamed <= {"nodes", "network-attachment-definitions", "pods"}  # once, for pods that wait on a host
+    assert unnamed <= {"nodes", "network-attachment-definitions"}
     # Expect one list and one long watch per object; a repeated request would be polling. Confirming that an object is
     # absent needs a consistent list, which has a different URI from the cached one.
     requests = [(each.verb, each.uri.partition("&timeout")[0]) for each in tenant if not is_account_recheck(each)]
@@ -214,7 +219,7 @@ def test_no_denied_requests_tenant_writes_or_polls(stage):
     idle_requests = calls(stage, stage.lab.credentials.operator_user, quiet)
     idle_requests += audit.requests(stage.lab.infra.audit_log, user=stage.account.user, since=quiet)
     # The leader renews its Lease once a minute, possibly within this period.
-    others = [each for each in idle_requests if each.resource != "leases" and not is_account_recheck(each)]
+    others = [each for each in idle_requests if not is_poll(each) and not is_account_recheck(each)]
     assert [str(each) for each in others] == []
 
 
