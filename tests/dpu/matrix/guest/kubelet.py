@@ -10,6 +10,7 @@ It needs a mount namespace of its own. The pod and its volumes are in FOLDER, wh
 import contextlib
 import json
 import os
+import shutil
 import signal
 import subprocess
 import threading
@@ -80,7 +81,10 @@ class Container:
     def run_once(self):
         """Run the container until it exits or fails a probe, and return its exit code."""
         for file in (self.root / "tmp").iterdir():
-            file.unlink()
+            if file.is_dir():
+                shutil.rmtree(file)
+            else:
+                file.unlink()
         with (FOLDER / f"{self.name}.log").open("a") as log:
             process = self._spawn([*self.spec["command"], *self.spec.get("args", ())], log)
         with (FOLDER / "starts").open("a") as starts:
