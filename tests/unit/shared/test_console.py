@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from dpu_operator.switch_watcher import tenant_access
 from dpu_shared import console
 from dpu_shared.console import finish
 from tests.unit.test_conventions import modules
@@ -64,7 +65,8 @@ def test_an_uncaught_exception_is_escaped():
 def test_no_other_module_writes_to_the_standard_streams():
     direct = re.compile(r"\bprint\(|\bprint_exc|\bstd(out|err)\.(write|buffer)|dump(_all)?\(.*sys\.std")
     found = [path for path in modules() if direct.search(path.read_text(encoding="utf-8"))]
-    assert [str(path) for path in found] == [console.__file__]
+    # tenant_access.py runs in ovnkube's image, which lacks our packages. It prints only its own constants.
+    assert [str(path) for path in found] == [tenant_access.__file__, console.__file__]
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "latin-1"])
