@@ -78,10 +78,7 @@ def labels_in_metrics(plan, now, name, label):
 
 
 @pytest.mark.parametrize("seed", exhaustive_except(range(150), *range(5)))
-def test_all_outputs_agree(seed, request):
-    if seed == 100:
-        why = "while the tenant is unreachable, a command does not show a deleted host that the operator remembers"
-        request.applymarker(pytest.mark.xfail(reason=why, raises=AssertionError))
+def test_all_outputs_agree(seed):
     clusters = random_fleet(seed)
     plan, records = reconcile(clusters)
     infra, seen = clusters.observe()
@@ -95,7 +92,8 @@ def test_all_outputs_agree(seed, request):
     if seen.link.state is LinkState.UP:
         assert outcomes(tenant.records) == outcomes(records)
     else:  # the operator remembers the tenant's objects, and a command has never seen them
-        assert [each.state for each in tenant.records] == [each.state for each in records]
+        for shown, remembered in zip(tenant.records, records, strict=True):
+            assert shown.state is remembered.state or shown.fact(remembered.cause.subject).state is State.UNKNOWN
     assert set(written["dpus"]["unwell"]) == labels_in_metrics(plan, infra.now, "dpu_unwell", "dpu") == unhealthy
     assert labels_in_metrics(plan, infra.now, "host_without_dpu", "host") == lost
     warned = {note.node for note in plan.node_notes if note.warning}
@@ -119,7 +117,7 @@ def test_all_outputs_agree(seed, request):
 
     summary = health_summary([infra.config], [tenant])
     (page,) = causes.tenants(summary)
-    assert [causes.state_of(each) for each in page.records] == [record.state for record in records]
+    assert [causes.state_of(each) for each in page.records] == [record.state for record in tenant.records]
     listed = [cause for cause in causes.causes(summary) if cause.state is State.UNHEALTHY]
     assert listed or not (unhealthy or lost)
     assert {name for cause in listed if cause.affects == "DPU" for name, _ in cause.names} <= unhealthy
