@@ -14,7 +14,6 @@ import pytest
 
 from dpu_operator import cli
 from dpu_operator.hosts.plan.impersonation import admitted_hosts
-from dpu_operator.hosts.verify.probe_objects import LABEL
 from dpu_operator.model.consent import FOR_ALL
 from dpu_operator.model.objects import UNSERVED_TAINT
 from dpu_operator.plan.nodes.host_label import FAILURE
@@ -26,7 +25,7 @@ from tools import yamlfiles
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import ApiError, Client, is_ready, kind_of, name_of, namespace_of
 from tools.lab.cluster.writegate import WriteGate
-from tools.lab.hosts import pod_functions, sriov_operator, workers
+from tools.lab.hosts import pod_functions, probes, sriov_operator, workers
 from tools.lab.hosts.workers import NETWORK_LABEL
 from tools.lab.lab import DPUS
 from tools.lab.realnode import python_path
@@ -129,20 +128,9 @@ def simulated_probes(site, error):
     """Complete the verification's client pods. `error[0]` is what the check `worker` reports."""
     stop = threading.Event()
 
-    def status_of(pod):
-        if name_of(pod).endswith("server"):
-            return None
-        checks = json.loads(pod["spec"]["containers"][0]["command"][-3])
-        results = {name: {"error": error[0]} if name == "worker" and error[0] else {} for name in checks}
-        state = {"terminated": {"exitCode": 0, "message": json.dumps(results)}}
-        container = {"name": "probe", "state": state, "ready": False, "restartCount": 0, "image": "i", "imageID": ""}
-        return {"phase": "Succeeded", "containerStatuses": [container]}
-
     def simulate():
         while not stop.wait(0.2):
-            for pod in site.tenant.list("v1/Pod", labels=LABEL):
-                if pod["status"]["phase"] == "Running" and (status := status_of(pod)):
-                    site.tenant.patch("v1/Pod", name_of(pod), {"status": status}, namespace_of(pod), "status")
+            probes.step(site.tenant, {"worker": error[0]})
 
     thread = threading.Thread(target=simulate)
     thread.start()

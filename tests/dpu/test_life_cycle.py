@@ -44,7 +44,7 @@ def test_host_has_its_network_from_cold_card_to_removal(tmp_path):
             card.ping(lab, steps, when, passes=True)
             stage.wait(lambda: is_ready(lab.tenant.admin.get("v1/Node", HOST)), "the host to be Ready")
 
-        lab.start_hosts()
+        lab.start_hosts(for_rehearsal=True)
         lab.install_dpus()
         start_operator(stage, steps, card)
         configure_dpus(stage, steps, card)

@@ -210,6 +210,54 @@ def test_lab_has_the_requested_number_of_hosts(lab):
     lab("down")
 
 
+@pytest.mark.long
+@pytest.mark.timeout(1500)
+def test_manual_can_be_rehearsed(lab):
+    def operator(line):
+        argv = [sys.executable, "-m", "dpu_operator.cli", *shlex.split(line)]
+        environment = os.environ | {"KUBECONFIG": str(lab.folder / "infra/admin.kubeconfig")}
+        done = subprocess.run(argv, cwd=lab.folder, env=environment, capture_output=True, text=True, check=False)
+        return done.stdout
+
+    def wait_for_reason(reason):
+        def has_reason():
+            cause = json.loads(operator("explain dpu-0 -o json") or "{}").get("cause") or {}
+            return cause.get("reason", "") == reason
+
+        eventually(
+            has_reason, f"the reason {reason!r}", timeout=400, every=3, on_timeout=lambda: operator("explain dpu-0")
+        )
+
+    lab("up --operator")
+    resource = lab.folder / "tenant-1.yaml"
+    lab(f"kubectl infra delete -f {resource} --timeout=3m")
+    resource.write_text(resource.read_text() + "  hosts: {names: [dpu-host-0]}\n")
+    consent = lab.folder / "hosts.yaml"
+    consent.write_text(operator("hosts manifests -f tenant-1.yaml"))
+    lab(f"kubectl tenant apply --server-side -f {consent}")
+    lab(f"kubectl infra apply -f {resource}")
+    lab("kubectl infra wait okc/cluster -n tenant-1 --for=condition=HostsRolledOut --timeout=5m")
+    wait_for_reason("")
+
+    for fault, reason in {"cable": "Degraded", "ovnkube": "OvnKubeFailing", "power": "DpuAway"}.items():
+        lab(f"break dpu {fault}")
+        wait_for_reason(reason)
+        lab("repair dpu")
+        wait_for_reason("")
+    assert "There is no DPU moon" in lab("break dpu cable --node moon", code=2)
+
+    lab("kubectl tenant create deployment web --image=web")
+    lab("kubectl tenant rollout status deployment web --timeout=2m")
+    lab("kubectl tenant delete deployment web")
+    eventually(lambda: not lab("kubectl tenant get pods -l app=web -o name"), "the pod to be collected")
+
+    lab("break dpu agent")
+    wait_for_reason("AgentSilent")
+    lab("repair")
+    wait_for_reason("")
+    lab("down")
+
+
 def check_status(facts):
     assert facts["pool"]["Updated"] == "True"
     for name, cluster in facts["clusters"].items():

@@ -1,12 +1,22 @@
 """Fault injection for `dpu-lab break` and `dpu-lab repair`, with one function per kind of fault."""
 
+import uuid
 from dataclasses import dataclass
 
 from tools.lab import operator_run
+from tools.lab.cluster.client import annotations_of, name_of
+from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS, POOL, Lab
 from tools.programs.errors import LabError
 
 TENANT_SPACE, TENANT_SECRET = "tenant-1", "tenant-kubeconfig"
+_DPU_FAULTS = {
+    "cable": (faults.CABLE_PULLED, "The uplink of {node} has no link, so its host is cut off."),
+    "power": (faults.NOT_READY, "{node} has no power, so its host is cut off. A repair boots it."),
+    "agent": (faults.AGENT_STOPPED, "The agent on {node} has stopped. The operator reports that within five minutes."),
+    "ovnkube": (faults.OVNKUBE_CRASHES, "ovnkube on {node} crashes at each start, so its host can't start pods."),
+}
+"""The annotation of each fault, and the message about it."""
 
 
 @dataclass(frozen=True)
@@ -65,6 +75,24 @@ def break_pool(lab: Lab, how: str, options: Options) -> str:
             return f"The pool {POOL} is paused."
 
 
+def break_dpu(lab: Lab, how: str, options: Options) -> str:
+    """Pull a DPU's cable, cut its power, stop its agent, or make its ovnkube crash."""
+    annotation, message = _DPU_FAULTS[how]
+    lab.infra.admin.patch("v1/Node", options.node, {"metadata": {"annotations": {annotation: options.message}}})
+    return message.format(node=options.node)
+
+
+def _repair_dpus(lab: Lab) -> None:
+    admin = lab.infra.admin
+    cleared = {annotation: None for annotation, _ in _DPU_FAULTS.values()}
+    for node in admin.list("v1/Node"):
+        if faults.NOT_READY in annotations_of(node):
+            boot = {"status": {"nodeInfo": {"bootID": str(uuid.uuid4())}}}
+            admin.patch("v1/Node", name_of(node), boot, subresource="status")
+        if cleared.keys() & annotations_of(node).keys():
+            admin.patch("v1/Node", name_of(node), {"metadata": {"annotations": cleared}})
+
+
 def publish_kubeconfig(lab: Lab, kubeconfig: str) -> None:
     """Write the operator's tenant kubeconfig to its file and, if it exists, to its Secret."""
     file = lab.tenant.folder / "operator.kubeconfig"
@@ -94,7 +122,10 @@ def repair(lab: Lab, what: str) -> str:
         lab.mco.resume()
         lab.mco.pause(POOL, paused=False)
 
-    steps = {"infra-api": infra_api, "pool": pool}
+    def dpu() -> None:
+        _repair_dpus(lab)
+
+    steps = {"infra-api": infra_api, "pool": pool, "dpu": dpu}
     if len(lab.clusters) > 1:
         steps |= {"tenant-api": tenant_api, "ca": authority, "credential": credential}
     if what != "all" and what not in steps:

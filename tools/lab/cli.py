@@ -27,6 +27,7 @@ getting started:
   dpu-lab kubectl infra get nodes,mcp        the infra cluster: three DPUs and their pool
   dpu-lab kubectl tenant get nodes           the tenant cluster, whose hosts are ordinary workers
   dpu-lab break tenant-api cut               cut the connection between the operator and the tenant
+  dpu-lab break dpu cable --node dpu-1       pull the cable of a DPU
   dpu-lab repair                             undo all faults
   dpu-lab down                               stop the lab
 
@@ -43,6 +44,7 @@ WAYS = {
     "credential": ("revoke", "expire"),
     "ca": ("swap",),
     "pool": ("stall", "degrade", "render-fail", "pause"),
+    "dpu": ("cable", "power", "agent", "ovnkube"),
 }
 
 
@@ -93,9 +95,9 @@ def parser() -> argparse.ArgumentParser:
         "--ms", type=int, default=500, help="slow: the delay for each chunk of data, in milliseconds (500)"
     )
     breaks.add_argument("--seconds", type=float, default=20, help="expire: the certificate's lifetime, in seconds (20)")
-    breaks.add_argument("--node", choices=DPUS, default=DPUS[0], help=f"degrade: which node ({DPUS[0]})")
+    breaks.add_argument("--node", default=DPUS[0], help=f"degrade, dpu: which DPU ({DPUS[0]})")
     breaks.add_argument(
-        "--message", default="broken by dpu-lab", help="degrade, render-fail: the error message to report"
+        "--message", default="broken by dpu-lab", help="degrade, render-fail, ovnkube: the error message to report"
     )
     repairs = verbs.add_parser("repair", aliases=["mend"], help="undo the faults that `break` injected")
     repairs.add_argument("what", choices=(*WAYS, "all"), nargs="?", default="all")
@@ -161,7 +163,7 @@ def up(args: argparse.Namespace) -> int:
         if with_hosts:
             lab.start_hosts(machines.add(lab, args.hosts), timeout=30 + 5 * args.hosts)
         if args.operator:
-            stage, steps, hooks = Stage(lab, folder, detach=True), Steps(), DemoHooks(args.hosts)
+            stage, steps, hooks = Stage(lab, folder, detach=True), Steps(), DemoHooks()
             start_operator(stage, steps, hooks)
             configure_dpus(stage, steps, hooks)
     except BaseException:
@@ -255,6 +257,9 @@ def break_(args: argparse.Namespace) -> int:
         print(f"dpu-lab: {args.what} cannot be broken by {args.how!r}. Choose one of: {ways}.", file=sys.stderr)
         return 2
     lab = Lab.attach(directories.state())
+    if args.what in ("pool", "dpu") and lab.infra.admin.find("v1/Node", args.node) is None:
+        print(f"dpu-lab: There is no DPU {args.node}. `dpu-lab kubectl infra get nodes` lists them.", file=sys.stderr)
+        return 2
     options = breakage.Options(args.ms, args.seconds, args.node, args.message)
     if args.what.endswith("-api"):
         print(breakage.break_api(lab, args.what.removesuffix("-api"), args.how, options))
@@ -262,6 +267,8 @@ def break_(args: argparse.Namespace) -> int:
         print(breakage.break_credential(lab, args.how, options))
     elif args.what == "ca":
         print(breakage.break_ca(lab))
+    elif args.what == "dpu":
+        print(breakage.break_dpu(lab, args.how, options))
     else:
         print(breakage.break_pool(lab, args.how, options))
     return 0

@@ -12,8 +12,7 @@ import tempfile
 import textwrap
 from pathlib import Path
 
-from dpu_shared.node_report import State
-from tools.lab import cli
+from tools.lab import breakage, cli
 from tools.lab.cluster import openshift
 from tools.lab.cluster.client import Object, is_ready, name_of
 from tools.lab.demo_steps import (
@@ -23,7 +22,6 @@ from tools.lab.demo_steps import (
     DemoHooks,
     Steps,
     configure_dpus,
-    report,
     start_operator,
     wait,
     wrapped,
@@ -39,11 +37,6 @@ SCOPE = (
     "Real: the operator and its commands, and two Kubernetes control planes with OpenShift's CRDs. Simulated: the "
     "machines with their kubelets, ovnkube and agents, and OpenShift's machine-config and SR-IOV operators."
 )
-NO_CABLE = (
-    "The uplink of br-ex has no link (p0: no carrier), so the host is cut off from the network. "
-    "Check the cable, the transceiver and the switch port."
-)
-"""What the real agent reports."""
 _IN_TENANT = f"kubectl --kubeconfig {TENANT_KUBECONFIG}"
 
 
@@ -124,7 +117,7 @@ def _run_demo(lab: Lab, stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
     steps.show(wrapped(f"{SCOPE} {hooks.note}") + "\n")
     with steps.waiting("starting two control planes"):
         lab.up()
-        lab.start_hosts()
+        lab.start_hosts(for_rehearsal=True)
         lab.install_dpus()
         lab.credentials.install(nodes=())  # the operator admits the hosts
     steps.say("two clusters are up: infra with three new DPUs, and a tenant whose three hosts are offline behind them")
@@ -184,10 +177,10 @@ def _run_pod(lab: Lab, steps: Steps) -> None:
 
 
 def _fail_and_repair(stage: Stage, steps: Steps) -> None:
-    report(stage.lab, stage, [DPUS[1]], State.DEGRADED, NO_CABLE)
+    breakage.break_dpu(stage.lab, "cable", breakage.Options(node=DPUS[1]))
     wait(stage, steps, "Degraded")
     steps.run(stage.lab, f"dpu-operator explain {HOSTS[1]}", expected=3)
-    report(stage.lab, stage, [DPUS[1]])
+    breakage.repair(stage.lab, "dpu")
     wait(stage, steps, "Degraded", "False")
     wait(stage, steps, "Available")
     steps.say("the cable is plugged in again")
@@ -205,6 +198,7 @@ def _print_hints(folder: Path) -> None:
         (f"kubectl infra describe okc cluster -n {SPACE}", "its conditions and their history (Events)"),
         ("kubectl tenant get nodes", "the other cluster"),
         ("break tenant-api cut", "cut the connection: Unreachable within 5 s, nothing else changes"),
+        ("break dpu power --node dpu-1", "cut a DPU's power; `break --help` lists the other faults"),
         ("repair", "undo all faults"),
         ("logs operator -f", "the operator's log; Ctrl-C stops following it"),
         ("down", "stop the lab and the operator"),

@@ -1,6 +1,5 @@
-"""Building blocks of the demo: its output, the commands that it shows, and the DPUs' behaviour."""
+"""Building blocks of the demo: its output, the commands that it shows, and its first steps."""
 
-import datetime as dt
 import os
 import re
 import shutil
@@ -8,17 +7,14 @@ import subprocess
 import sys
 import textwrap
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-from dpu_shared.host_config import HostConfig
-from dpu_shared.node_report import NodeReport, State
 from tools.lab.cluster.client import is_ready
 from tools.lab.hosts import sriov_operator
-from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage, config
 from tools.lab.tenant.credentials import HOSTS
@@ -86,15 +82,11 @@ class DemoHooks:
     note = "`make demo DPU=vm` adds a virtual DPU with the real agent and real packets."
     """What the demo says about the DPUs after it has listed what is simulated."""
 
-    def __init__(self, size: int = len(DPUS)) -> None:
-        self.dpus = [f"dpu-{index}" for index in range(size)]
-
     def installed(self, lab: Lab, steps: Steps) -> None:
         """Called after the clusters are up and before the operator starts."""
 
     def applied(self, lab: Lab, stage: Stage, steps: Steps) -> None:
         """Called after the DPUs have applied the MachineConfig."""
-        report(lab, stage, self.dpus)
 
     def serving(self, lab: Lab, steps: Steps) -> None:
         """Called when the DPUs serve their hosts."""
@@ -132,16 +124,6 @@ def configure_dpus(stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
     tenant = stage.lab.tenant.admin
     stage.wait(lambda: all(map(is_ready, tenant.list("v1/Node"))), "the hosts to be Ready", timeout=TIMEOUT + size)
     steps.say(f"{size} of {size} DPUs run the operator's MachineConfig, and their agents have connected the hosts")
-
-
-def report(lab: Lab, stage: Stage, nodes: Iterable[str], state: State = State.READY, message: str = "") -> None:
-    """Write a report on the Nodes of simulated DPUs, as their agents would."""
-    settings = HostConfig.from_spec(stage.resource(SPACE)["spec"]["hostConfig"])
-    for node in nodes:
-        boot = lab.infra.admin.get("v1/Node", node)["status"]["nodeInfo"]["bootID"]
-        now = dt.datetime.now(dt.UTC)
-        made = NodeReport(state, message, settings.config_hash(), boot, now, simulated_nodes.SIMULATED_AGENT)
-        lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": made.to_annotations()}})
 
 
 def wait(stage: Stage, steps: Steps, kind: str, status: str = "True", *, timeout: float = TIMEOUT) -> None:

@@ -26,6 +26,7 @@ from tools.programs.waiting import eventually
 DPUS = ("dpu-0", "dpu-1", "dpu-2")
 POOL = "dpu"
 _WORKLOAD_CONTROLLERS = ("deployment", "replicaset", "serviceaccount", "disruption")
+_CLEANUP_CONTROLLERS = ("garbage-collector", "namespace")
 
 
 @dataclass
@@ -150,14 +151,20 @@ class Lab:
         definitions.wait(tenant.admin)
         self.contents.load(self.tenant_folder)
 
-    def start_hosts(self, hosts: Sequence[str] = HOSTS, *, timeout: float = 30) -> None:
+    def start_hosts(self, hosts: Sequence[str] = HOSTS, *, timeout: float = 30, for_rehearsal: bool = False) -> None:
         """Turn the tenant's hosts into ordinary workers that can be handed over, and let the tenant run Deployments.
 
         Without this, the hosts are Nodes that look handed over and never change, which is all that most tests need.
         Their DPUs connect them, as NVIDIA's own system does, until `install_dpus`.
+
+        Tests write the agents' reports and the verification's results, and delete what they have created. With
+        `for_rehearsal`, and in a detached lab, the lab does all that by itself.
         """
         workers.install(self.tenant.admin, hosts)
-        self.tenant.start_controller_manager(",".join(f"{name}-controller" for name in _WORKLOAD_CONTROLLERS))
+        controllers = [*_WORKLOAD_CONTROLLERS]
+        if for_rehearsal or self.detach:
+            controllers += _CLEANUP_CONTROLLERS
+        self.tenant.start_controller_manager(",".join(f"{name}-controller" for name in controllers))
         self.tenant.start_scheduler()
         if self.detach:
             kubeconfigs = [str(cluster.folder / "mco.kubeconfig") for cluster in (self.tenant, self.infra)]
@@ -170,7 +177,7 @@ class Lab:
                 cluster.access("dpu-lab-hosts", ("system:masters",), direct=True)
                 for cluster in (self.tenant, self.infra)
             )
-            self._stand_ins = stand_ins.StandIns(tenant, infra, hosts)
+            self._stand_ins = stand_ins.StandIns(tenant, infra, hosts, for_rehearsal=for_rehearsal)
             self._stand_ins.start()
 
         def running() -> bool:

@@ -9,7 +9,7 @@ from dpu_shared import node_report
 from dpu_shared.node_report import State
 from tools.images.archives import agent_archive
 from tools.images.registry_server import digest_of, plain_registry
-from tools.lab.demo_steps import DemoHooks, Steps, report
+from tools.lab.demo_steps import DemoHooks, Steps
 from tools.lab.hosts import cards
 from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage
@@ -42,12 +42,11 @@ class VirtualDpu(DemoHooks):
         self.ping(lab, steps, "on the cold card", passes=False)
 
     def applied(self, lab: Lab, stage: Stage, steps: Steps) -> None:
-        """Wait for the real agent's report, then write simulated reports for the other two DPUs."""
+        """Wait for the real agent's report."""
         with steps.waiting(f"{NODE} pulls its agent from a registry and configures itself"):
             _wait_for_report(lab, ready=True)
         steps.say(f"the agent on {NODE} reports Ready: switchdev mode, hardware offload, c1pf0hpf in br-ex")
         self.ping(lab, steps, "with the resource applied, and default settings", passes=True)
-        report(lab, stage, DPUS[1:])
 
     def serving(self, lab: Lab, steps: Steps) -> None:
         """Send the host's packets through flows like ovnkube's, before and after the driver recreates its port."""

@@ -6,7 +6,7 @@ has written its annotations.
 
 import json
 
-from tools.lab.cluster.client import Client, Object, name_of
+from tools.lab.cluster.client import Client, Object, annotations_of, name_of
 from tools.lab.hosts.workers import (
     CHASSIS_ID,
     DPU_HOST_ADDR,
@@ -18,6 +18,7 @@ from tools.lab.hosts.workers import (
     own_annotations,
     system_id,
 )
+from tools.lab.kubelets import faults
 from tools.lab.kubelets.kubelet import Failure
 
 _CONTAINER = "ovnkube-controller"
@@ -48,6 +49,8 @@ def start_on_dpu(api: Client, node: Object, dpu: Object, variables: dict[str, st
 
     It exits until the host has written its two annotations (node/default_node_network_controller.go).
     """
+    if crash := annotations_of(dpu).get(faults.OVNKUBE_CRASHES):
+        return Failure(crash, _CONTAINER)
     for name in (MGMT_PORT, DPU_HOST_ADDR):
         if name not in node["metadata"]["annotations"]:
             return Failure(f'{name} annotation not found for node "{name_of(node)}"', _CONTAINER)

@@ -12,14 +12,18 @@ from tools.lab.cluster import mco
 from tools.lab.cluster.client import Client
 from tools.lab.cluster.informer import CONNECTION_ERRORS, Informer
 from tools.lab.cluster.kubeconfig import Access
-from tools.lab.hosts import neighbours, sriov_operator
+from tools.lab.hosts import agents, neighbours, probes, sriov_operator
 
 
 class StandIns:
-    """The tenant's machine-config-operator and `neighbours`. It needs what `workers.install` sets up."""
+    """The tenant's machine-config-operator and `neighbours`. It needs what `workers.install` sets up.
 
-    def __init__(self, tenant: Access, infra: Access, hosts: Collection[str]) -> None:
+    With `for_rehearsal`, it also runs the DPUs' agents and the verification's pods.
+    """
+
+    def __init__(self, tenant: Access, infra: Access, hosts: Collection[str], *, for_rehearsal: bool = False) -> None:
         self._hosts = hosts
+        self._for_rehearsal = for_rehearsal
         self.only_cordoned = False
         self._tenant, self._infra = Client(tenant), Client(infra)
         self._watchers = tenant_watcher, infra_watcher = Client(tenant), Client(infra)
@@ -68,6 +72,9 @@ class StandIns:
             self._wake.clear()
             try:
                 neighbours.step(self._tenant, self._infra, self._hosts, only_cordoned=self.only_cordoned)
+                if self._for_rehearsal:
+                    agents.step(self._infra)
+                    probes.step(self._tenant)
             except CONNECTION_ERRORS as error:
                 if not self._stop.wait(0.2):
                     print(f"hosts: {error}, trying again", file=sys.stderr, flush=True)
@@ -79,7 +86,7 @@ def main(tenant_kubeconfig: str, infra_kubeconfig: str, *hosts: str) -> None:
     tenant, infra = (
         Access.read(yaml.safe_load(Path(each).read_text())) for each in (tenant_kubeconfig, infra_kubeconfig)
     )
-    with StandIns(tenant, infra, hosts):
+    with StandIns(tenant, infra, hosts, for_rehearsal=True):
         threading.Event().wait()
 
 

@@ -76,7 +76,8 @@ class Kubelets:
         if _version(node) not in self._synced:
             self._publish_server(node)
             kubelet.report_node(self._api, node, "held by the lab" if faults.NOT_READY in annotations_of(node) else "")
-        if annotations_of(node).get(_AGENT_VERSION) == SIMULATED_AGENT and is_ready(node):
+        has_agent = annotations_of(node).get(_AGENT_VERSION) == SIMULATED_AGENT
+        if has_agent and is_ready(node) and faults.AGENT_STOPPED not in annotations_of(node):
             self._renew_report(node)
 
     def _publish_server(self, node: Object) -> None:
