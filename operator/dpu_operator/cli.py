@@ -11,6 +11,7 @@ from dpu_operator.commands.delete_all import arguments as delete_all
 from dpu_operator.commands.gather import arguments as gather
 from dpu_operator.commands.hosts import arguments as hosts
 from dpu_operator.commands.hosts import superseded_flags
+from dpu_operator.commands.init import arguments as init
 from dpu_operator.commands.render import arguments as render
 from dpu_operator.commands.run import arguments as run
 from dpu_operator.commands.status import arguments as status
@@ -25,7 +26,7 @@ Joins NVIDIA BlueField-2 and -3 DPUs to the OVN-Kubernetes network of their host
 cluster, and their hosts are nodes of a tenant cluster. One OVNKubeConfig in the infra cluster describes each tenant.
 
 commands by task:
-  setup        check, add-tenant (or tenant-rbac), hosts manifests
+  setup        init, check, add-tenant (or tenant-rbac), hosts manifests
   daily use    status, explain, hosts list, hosts preview
   repairs      verify, gather, hosts take-back, hosts hand-over
   other        render, run, delete-all, completion
@@ -85,7 +86,7 @@ def _parser(*, host_flags: bool = False, hidden: bool = False) -> argparse.Argum
     parser.add_argument("--debug", action="store_true", help="show a traceback with an error")
     commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
     of_hosts = superseded_flags if host_flags else hosts
-    for command in (check, add_tenant, tenant_rbac, of_hosts, status, verify, gather, render, run, delete_all):
+    for command in (init, check, add_tenant, tenant_rbac, of_hosts, status, verify, gather, render, run, delete_all):
         command.add(commands)
     completion.add(commands, parser)
     if hidden:

@@ -179,6 +179,7 @@ def test_every_dpu_operator_command_that_is_shown_parses():
         *(
             "run",
             "render",
+            "init",
             "check",
             "status",
             "explain",

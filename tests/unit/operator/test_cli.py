@@ -362,6 +362,7 @@ def test_every_command_has_help_with_valid_examples(capsys):
         "",
         "run",
         "render",
+        "init",
         "check",
         "status",
         "explain",
@@ -376,7 +377,7 @@ def test_every_command_has_help_with_valid_examples(capsys):
     for verb in parsers():
         _, out, _ = run(capsys, *verb.split(), "--help")
         for line in re.findall(
-            r"^.*?\bdpu-operator ((?:run|render|check|status|explain|tenant-rbac|hosts|delete-all)\b.*)$",
+            r"^.*?\bdpu-operator ((?:run|render|init|check|status|explain|tenant-rbac|hosts|delete-all)\b.*)$",
             re.sub(r"\\\n +", "", out.partition("examples:")[2]),
             re.MULTILINE,
         ):

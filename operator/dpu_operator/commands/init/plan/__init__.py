@@ -1,0 +1,1 @@
+"""What `init` decides: the resource, the obstacles, and the changes to the DPUs' Nodes and pods."""
