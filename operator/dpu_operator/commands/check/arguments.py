@@ -11,8 +11,12 @@ _TENANT_NAMESPACE = "openshift-ovn-kubernetes"
 
 _EPILOG = """\
 With -f, it checks the prerequisites of that OVNKubeConfig in both clusters; the resource need not exist yet. Each line
-is `ok`, `missing` with a remedy, or `unknown` if it could not be checked. With --tenant-kubeconfig, it tests only that
-file. With --upgrade-to, it also looks up the image that the DPUs would run in the infra cluster's registries, from this
+is `ok`, `missing` with a remedy, or `unknown` if it could not be checked. Before `add-tenant` has run, also name the
+tenant administrator's kubeconfig, because the infra cluster has none for the tenant yet.
+
+With --tenant-kubeconfig alone, it tests only that file, as the operator would use it.
+
+With --upgrade-to, it also looks up the image that the DPUs would run in the infra cluster's registries, from this
 machine and through its HTTPS_PROXY. Check each intermediate release separately.
 
 It changes nothing. The exit code is 3 if a required prerequisite is missing, or one that the DPUs need to follow an
@@ -20,6 +24,7 @@ upgrade. `unknown` results do not affect the exit code.
 
 examples:
   dpu-operator check -f config.yaml --infra-kubeconfig infra.kubeconfig
+  dpu-operator check -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig   before add-tenant
   dpu-operator check -f config.yaml --upgrade-to 4.21.3      before the tenant is upgraded
   dpu-operator check --tenant-kubeconfig tenant.kubeconfig
   oc extract secret/tenant-kubeconfig -n tenant-1 --keys=config --to=- | dpu-operator check --tenant-kubeconfig -
@@ -36,21 +41,24 @@ def add(commands: Commands) -> None:
         "accepted, reaches the API server and may list and watch what the operator needs, and when it expires.",
         epilog=_EPILOG,
     )
-    what = command.add_mutually_exclusive_group(required=True)
-    what.add_argument(
+    command.add_argument(
         "-f",
         "--filename",
         metavar="FILE",
         type=non_empty,
         help="the OVNKubeConfig whose prerequisites to check; - for standard input",
     )
-    what.add_argument(
+    command.add_argument(
         "--tenant-kubeconfig",
         "--kubeconfig",
         metavar="FILE",
         type=non_empty,
-        help="a tenant's kubeconfig; - reads it from standard input",
+        help="the kubeconfig to test, or - for standard input; with -f, that of the tenant's administrator",
     )
+    command.add_argument(
+        "--tenant-context", metavar="NAME", type=non_empty,
+        help="with -f: the tenant's context in --tenant-kubeconfig if given, else in $KUBECONFIG or ~/.kube/config",
+    )  # fmt: skip
     add_infra_cluster(command, alias="--infra")
     command.add_argument(
         "--tenant-namespace", metavar="NAME", default=_TENANT_NAMESPACE, type=lambda text: text or _TENANT_NAMESPACE,

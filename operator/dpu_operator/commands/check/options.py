@@ -3,19 +3,24 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from dpu_operator.commands.common.options import InfraOptions
+from dpu_operator.commands.common.options import InfraOptions, TenantOptions
 
 
 @dataclass(frozen=True, kw_only=True)
-class CheckOptions(InfraOptions):
+class CheckOptions(InfraOptions, TenantOptions):
     """The options of `check`."""
 
     filename: str | None
-    tenant_kubeconfig: str | None
     tenant_namespace: str
     upgrade_to: str | None
     output: str
 
     def conflicts(self) -> Iterator[str]:
+        if not (self.filename or self.tenant_kubeconfig):
+            yield "one of the arguments -f/--filename --tenant-kubeconfig is required"
+        if self.tenant_context and not self.filename:
+            yield "--tenant-context needs -f: without it, the kubeconfig's current context is tested"
+        if self.filename and self.tenant_kubeconfig == "-":
+            yield "with -f, --tenant-kubeconfig needs the name of a file"
         if self.upgrade_to and not self.filename:
             yield "--upgrade-to needs -f, which names the OVNKubeConfig of that tenant"

@@ -8,13 +8,14 @@ from pathlib import Path
 
 from dpu_operator.commands.check import check, registries
 from dpu_operator.commands.check.options import CheckOptions
-from dpu_operator.commands.check.plan import prerequisites
+from dpu_operator.commands.check.plan import new_tenant, prerequisites
 from dpu_operator.commands.check.plan.features import change_line, feature_lines
 from dpu_operator.commands.check.plan.prerequisites import infra_line, tenant_line
 from dpu_operator.commands.check.plan.upgrade import lookups_needed, upgrade_lines
-from dpu_operator.commands.common.access import infra_access
+from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.status.plan.trouble import troubles
+from dpu_operator.hosts import tenant_reader
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.user_errors import user_errors
@@ -48,7 +49,7 @@ from dpu_shared.errors import UserError
 def main(filename: str, options: CheckOptions) -> int:
     """Run the command. Return 3 if a prerequisite is missing."""
     config = load_config(Path(filename))
-    lines = asyncio.run(_check(infra_access(options), config, options.upgrade_to))
+    lines = asyncio.run(_check(infra_access(options), config, options))
     complete = prerequisites.is_complete(lines)
     if options.output == "json":
         console.show_json({"ok": complete, "checks": [prerequisites.as_json(line) for line in lines]})
@@ -66,11 +67,13 @@ class _Upgrade:
     sources: RegistrySettings
 
 
-async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> list[CheckLine]:
+async def _check(access: Access, config: Obj, options: CheckOptions) -> list[CheckLine]:
     """Check the infra cluster, and then the tenant with the kubeconfigs that are stored in infra.
 
+    Until the operator's is stored, the administrator's kubeconfig takes its place, if the options name one.
+
     Raises:
-        UserError: the infra cluster does not respond.
+        UserError: the infra cluster does not respond, or the administrator's kubeconfig does not work.
     """
     with user_errors(access, "list nodes and ovnkubeconfigs"):
         async with Cluster(access) as cluster:
@@ -80,10 +83,38 @@ async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> 
             lines = prerequisites.infra_lines(infra, installed)
             into, of_dpus = await _kubeconfigs(cluster, config)
             upgrade = None
-            if upgrade_to:
+            if options.upgrade_to:
                 sources = await registry_sources(cluster, infra.delivery, reader="this account")
-                upgrade = _Upgrade(upgrade_to, sources)
-    return [*_operator_status(infra), *lines, *await _tenant(infra, into, of_dpus, upgrade)]
+                upgrade = _Upgrade(options.upgrade_to, sources)
+            secret = await once.seen(cluster, Ref(SECRET, infra.namespace, infra.spec["kubeConfigFile"]))
+    is_new = new_tenant.is_new(infra) and secret.visibility is Visibility.ABSENT
+    if is_new and options.names_tenant:
+        return await _before_add_tenant(infra, lines, tenant_access(options), upgrade)
+    lines = [*_operator_status(infra), *lines, *await _tenant(infra, into, of_dpus, upgrade)]
+    return list(map(new_tenant.naming_add_tenant, lines)) if is_new else lines
+
+
+async def _before_add_tenant(
+    infra: InfraCluster, infra_lines: list[CheckLine], admin: Access, upgrade: _Upgrade | None
+) -> list[CheckLine]:
+    """Run the checks of `add-tenant`, and that of the network features. The accounts do not exist yet."""
+    namespace = infra.spec["tenantNamespace"]
+    with user_errors(admin, "read the whole cluster", which="tenant"):
+        async with Cluster(admin) as cluster:
+            tenant = await snapshot.tenant_cluster(cluster, namespace=namespace, card_macs=True)
+            snapshot.require_tenant(tenant, infra)
+            tenant = await networks.with_networks(cluster, tenant)
+            side = await tenant_reader.read_tenant(cluster, namespace=namespace) if "hosts" in infra.spec else None
+    lines = [
+        *infra_lines,
+        tenant_line("kubeconfig", CheckResult.OK, f"{admin.host} accepts the administrator's kubeconfig."),
+        *prerequisites.tenant_lines(infra, tenant),
+        *([new_tenant.support_line(side)] if side else []),
+        *feature_lines(infra, tenant),
+    ]
+    if upgrade:
+        lines += [change_line(infra, tenant, upgrade.release), *await _upgraded(infra, tenant, upgrade)]
+    return new_tenant.before_add_tenant(lines, infra, tenant)
 
 
 def _operator_status(infra: InfraCluster) -> list[CheckLine]:
