@@ -9,6 +9,8 @@ from dpu_operator.commands.add_tenant import (
     choices,
     desired_state,
     endpoint,
+    grant,
+    host_consent,
     kubeconfigs,
     observe,
     resource,
@@ -23,6 +25,7 @@ from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.common.prompt import is_unattended, require_confirmation
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
+from dpu_operator.hosts.plan import names
 from dpu_operator.hosts.plan.changes import NeededChange, changes
 from dpu_operator.hosts.plan.impersonation import ROLE_REF, admitted_hosts
 from dpu_operator.kube.access import Access
@@ -87,6 +90,11 @@ class _Work:
     """The DPUs' ClusterRole as it was read."""
     locked_out: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """Another resource whose tokens are revoked → the command that gives it new ones."""
+    consent: host_consent.Grant | None = None
+
+    @property
+    def tenant_changes(self) -> tuple[NeededChange, ...]:
+        return (*self.in_tenant, *(self.consent.changes if self.consent else ()))
 
     @property
     def token_renewal(self) -> bool:
@@ -96,6 +104,8 @@ class _Work:
 def main(options: SetupOptions) -> int:
     """Run the command. Return 3 if a prerequisite is missing."""
     stated, config = read_config(Path(options.filename))
+    if options.grant_consent:
+        host_consent.require_hosts(config)
     infra, tenant = infra_access(options), tenant_access(options)
     work = asyncio.run(_prepare(infra, tenant, stated, config, options))
     as_json = options.output == "json"
@@ -110,7 +120,7 @@ def main(options: SetupOptions) -> int:
     else:
         show(*_summary(work, work.setup, infra, tenant))
         if not options.dry_run:
-            require_confirmation("Apply?", yes=is_unattended(yes=options.yes))
+            _confirm(options)
             expires = asyncio.run(_write(work, work.setup, infra, tenant))
             renewal = "the operator renews them" if work.token_renewal else "run this command again"
             show(f"Applied. The tokens expire at {expires}: {renewal} before then.")
@@ -128,12 +138,21 @@ def main(options: SetupOptions) -> int:
     return 0 if work.setup else 3
 
 
+def _confirm(options: SetupOptions) -> None:
+    if options.grant_consent:
+        require_confirmation("Apply, and grant this consent?", yes=options.yes)
+    else:
+        require_confirmation("Apply?", yes=is_unattended(yes=options.yes))
+
+
 async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, options: SetupOptions) -> _Work:
     accounts, namespace = desired_state.accounts(stated), config["metadata"]["namespace"]
     server = server_url(options.server) if options.server else None
     given_ca = _read_ca(Path(options.certificate_authority)) if options.certificate_authority else ""
     async with Cluster(infra, manager=MANAGER) as infra_client, Cluster(tenant) as tenant_client:
         clusters = await observe.read_clusters(infra_client, tenant_client, config, rebuilt=options.rebuilt)
+        if options.grant_consent:
+            clusters = await observe.with_host_side(tenant_client, clusters)
         if desired_state.blockers(clusters):
             return _Work(desired_state.checks(clusters))
         tokens = {name: choices.choose_token(options, clusters.infra, name) for name in accounts}
@@ -142,6 +161,7 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, opti
         setup = desired_state.setup(stated, clusters, _consent(options, clusters), token_renewal=renewed)
         with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
             in_tenant = await _changes(tenant_client, setup.in_tenant)
+            consent = await _prepare_consent(tenant_client, clusters, config, options)
         with user_errors(infra, INFRA_PERMISSIONS):
             in_infra = await _changes(infra_client, setup.in_infra)
             changed, unchanged = await resource.needed(infra_client, setup.resource, exists=bool(clusters.resource))
@@ -161,9 +181,18 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, opti
     return _Work(
         desired_state.checks(clusters), setup, in_tenant, in_infra, tuple(credentials), changed,
         warnings=tuple(dict.fromkeys(warnings)), replacement=_replacement(clusters),
-        revoke=revoke, shut_out=tuple(options.shut_out), dpus=dpus, role=clusters.dpu_role,
+        revoke=revoke, shut_out=tuple(options.shut_out), dpus=dpus, role=clusters.dpu_role, consent=consent,
         locked_out=siblings.renewal_commands(clusters.siblings, options, tenant.server) if revoke else {},
     )  # fmt: skip
+
+
+async def _prepare_consent(
+    tenant: Cluster, clusters: desired_state.Clusters, config: Obj, options: SetupOptions
+) -> host_consent.Grant | None:
+    if clusters.side is None:
+        return None
+    others = [each.config for each in clusters.siblings]
+    return await grant.prepare(tenant, clusters.side, config, others, named_hosts=options.named_hosts)
 
 
 def _read_ca(path: Path) -> str:
@@ -208,7 +237,7 @@ async def _changes(cluster: Cluster, objects: tuple[Obj, ...]) -> tuple[NeededCh
 
 def _summary(work: _Work, setup: desired_state.Setup, infra: Access, tenant: Access) -> Iterator[str]:
     yield f"In the tenant {tenant.host} this"
-    yield from (f"  {change}" for change in work.in_tenant)
+    yield from (f"  {change}" for change in work.tenant_changes)
     if new := setup.admission.new:
         yield f"  lets the DPUs act for {counted(len(new), 'new host')}: {listed(new, len(new))}"
     if removed := setup.admission.removed:
@@ -232,7 +261,9 @@ def _summary(work: _Work, setup: desired_state.Setup, infra: Access, tenant: Acc
     of_dpus = next(each for each in work.credentials if each.account == DPUS_ACCOUNT)
     if of_dpus.changed_parts:
         yield f"  replaces the DPUs' pods in a rollout, because their {listed(of_dpus.changed_parts, 4)} will change"
-    if setup.node_identity and not (setup.admission.hosts or setup.warnings):
+    if work.consent:
+        yield from work.consent.effects
+    elif setup.node_identity and not (setup.admission.hosts or setup.warnings):
         yield "No DPU has a known host yet. Run this command again when `dpu-operator status` shows their hosts."
 
 
@@ -270,8 +301,17 @@ async def _write(work: _Work, setup: desired_state.Setup, infra: Access, tenant:
         async with Cluster(infra, manager=MANAGER) as client:
             await _apply(client, (change.object for change in work.in_infra))
             await _apply(client, reversed(secrets))  # the DPUs' first: it records the choices for a second run
+            if work.consent:
+                await _grant(tenant, work.consent)
             await resource.write(client, setup.resource, exists=all(change.fields for change in work.resource))
     return min(expires for _, expires in tokens)
+
+
+async def _grant(tenant: Access, consent: host_consent.Grant) -> None:
+    """Write the consent. It follows the Secrets, so that a rejected write does not leave them with revoked tokens."""
+    with user_errors(tenant, "write to the whole cluster", which="tenant"):
+        async with Cluster(tenant, manager=names.MANAGER) as client:
+            await grant.write(client, consent)
 
 
 async def _update_role(tenant: Cluster, wanted: Obj, admission: Admission, read: Obj) -> None:
@@ -315,28 +355,35 @@ def _objects(work: _Work) -> Mapping[str, list[Obj]]:
     if work.setup is None:
         return {"tenant": [], "infra": []}
     secrets = [each.secret for each in work.credentials]
-    return {"tenant": list(work.setup.in_tenant), "infra": [*work.setup.in_infra, *secrets, work.setup.resource]}
+    in_tenant = [*work.setup.in_tenant, *(work.consent.objects if work.consent else ())]
+    return {"tenant": in_tenant, "infra": [*work.setup.in_infra, *secrets, work.setup.resource]}
 
 
 def _print_objects(work: _Work) -> None:
     console.show("# For review: these objects belong to two clusters, and the Secrets' kubeconfigs are left out.")
+    if work.consent and work.consent.commands:
+        console.show("# First add these fields to the tenant's own objects:")
+        console.show(*(f"#   {command}" for command in work.consent.commands))
     for cluster, objects in _objects(work).items():
         console.show(f"# In the {cluster} cluster:")
         console.show_document("".join(map(as_yaml, objects)))
 
 
 def _as_json(work: _Work, expires: str) -> Obj:
+    consent = work.consent
+    of_consent = {"consent": {"effects": list(consent.effects), "commands": consent.commands}} if consent else {}
     return {
         "applied": bool(expires),
         "checks": [prerequisites.as_json(line) for line in work.checks],
         "warnings": list(work.warnings),
         "hosts": list(work.setup.admission.hosts if work.setup else ()),
         "changes": {
-            "tenant": [str(change) for change in work.in_tenant],
+            "tenant": [str(change) for change in work.tenant_changes],
             "infra": [str(each) for each in (*work.in_infra, *work.credentials, *work.resource)],
         },
         "objects": _objects(work),
         "dpuCredential": work.dpus.credential if work.setup else None,
         "lockedOut": [{"resource": owner, "command": command} for owner, command in work.locked_out.items()],
         "tokensExpire": expires or None,
+        **of_consent,
     }

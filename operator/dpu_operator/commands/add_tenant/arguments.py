@@ -25,12 +25,18 @@ The tokens go straight into the Secrets: they are never printed or written to di
 day. Run the command again after adding hosts, or after an interruption. It then replaces the tokens too, keeps your
 earlier choices, and admits a new host only at the prompt, or with --admit.
 
+With --grant-consent, it also prepares the tenant for spec.hosts, so that the operator hands the hosts over. It adds
+fields to SriovOperatorConfig default and ConfigMap hardware-offload-config, keeps their other fields, and then applies
+the output of `dpu-operator hosts manifests` for all OVNKubeConfigs of the tenant. These permissions amount to root on
+the tenant's workers, so without a terminal the option needs --yes.
+
 exit codes: 0 done; 1 an error; 3 a prerequisite is missing, and nothing was changed
 
 examples:
   dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig   show changes, confirm, apply
   dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig --dry-run   print the objects
   dpu-operator add-tenant -f config.yaml --tenant-kubeconfig tenant-admin.kubeconfig --days 30 --yes -o json
+  dpu-operator add-tenant -f config.yaml --tenant-context tenant-1 --grant-consent    also let the hand-overs begin
   dpu-operator add-tenant -f config.yaml --tenant-context tenant-1 --shut-out dpu-2   revoke the access of a stolen DPU
 """
 
@@ -45,6 +51,14 @@ def add(commands: Commands) -> None:
     )
     add_filename(command)
     add_both_clusters(command, released_names=True)
+    command.add_argument(
+        "--grant-consent", action="store_true",
+        help="also apply the settings and permissions with which the operator hands over the hosts of spec.hosts",
+    )  # fmt: skip
+    command.add_argument(
+        "--named-hosts", action="store_true",
+        help="limit that consent to the hosts that spec.hosts names now; default: unchanged, at first all workers",
+    )  # fmt: skip
     command.add_argument(
         "--server", metavar="URL", type=non_empty,
         help="the address at which the operator and the DPUs reach the tenant; default: the one in your kubeconfig",
@@ -84,7 +98,8 @@ def add(commands: Commands) -> None:
     add_yes(command)
     add_output(
         command, "text", "json",
-        text="json: one object with `applied`, `checks`, `warnings`, `hosts`, `changes`, `objects`, `tokensExpire`",
+        text="json: one object with `applied`, `checks`, `warnings`, `hosts`, `changes`, `objects`, `tokensExpire`,\n"
+        "and with --grant-consent `consent`",
     )  # fmt: skip
     bind(command, SetupOptions, _run)
 

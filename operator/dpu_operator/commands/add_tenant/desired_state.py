@@ -5,9 +5,10 @@ from dataclasses import dataclass, field, replace
 
 from dpu_operator.commands.add_tenant import revocation, siblings
 from dpu_operator.commands.add_tenant.admission import Admission, Consent, decide
-from dpu_operator.commands.check.plan import prerequisites
+from dpu_operator.commands.check.plan import new_tenant, prerequisites
 from dpu_operator.commands.tenant_rbac import rbac_objects
 from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
+from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.discovery import find_hosts
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
@@ -23,7 +24,6 @@ from dpu_operator.plan.tenant.dpu_role import withdrawn_hosts
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared.errors import UserError
 
-_FIXED_BY_THIS_COMMAND = ("namespace", "rights")
 _NEEDED_FOR_A_NEW_TENANT = ("pool", "DPUs", "operator", "resource", "release")
 _STATED_METADATA = ("name", "namespace", "labels", "annotations")
 """A file that `kubectl get` has written also has fields that must not be applied, such as the resourceVersion."""
@@ -45,6 +45,8 @@ class Clusters:
     """Host → the other resource whose DPU serves it."""
     siblings: tuple[InfraCluster, ...] = ()
     """The tenant's other resources, each with its Secrets."""
+    side: HostSide | None = None
+    """What the tenant has for hosts. It is read only for --grant-consent."""
 
     @property
     def uses_identity(self) -> bool:
@@ -93,13 +95,16 @@ def checks(clusters: Clusters) -> list[CheckLine]:
     """Return the results of the prerequisite checks, except those for objects that this command creates."""
     lines = prerequisites.infra_lines(clusters.infra, clusters.installed)
     lines += prerequisites.tenant_lines(clusters.infra, clusters.tenant)
-    return [line for line in lines if line.name not in _FIXED_BY_THIS_COMMAND]
+    if clusters.side:
+        lines.append(new_tenant.support_line(clusters.side))
+    return [line for line in lines if line.name not in new_tenant.FIXED_BY_ADD_TENANT]
 
 
 def blockers(clusters: Clusters) -> list[CheckLine]:
     """Return the failed checks that prevent any change. Most apply only to a new tenant, not to a token renewal."""
     needed = ("resource",) if clusters.resource else _NEEDED_FOR_A_NEW_TENANT
-    return [line for line in checks(clusters) if line.name in needed and line.result is CheckResult.MISSING]
+    missing = (line for line in checks(clusters) if line.result is CheckResult.MISSING)
+    return [line for line in missing if line.name in (*needed, new_tenant.SUPPORT)]
 
 
 def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: bool = True) -> Setup:

@@ -4,6 +4,7 @@ import dataclasses
 
 from dpu_operator.commands.add_tenant.desired_state import Clusters
 from dpu_operator.commands.add_tenant.siblings import served_hosts
+from dpu_operator.hosts import tenant_reader
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import user_errors
@@ -50,6 +51,12 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
         served_by_others=served_hosts(siblings),
         siblings=siblings,
     )
+
+
+async def with_host_side(tenant: Cluster, clusters: Clusters) -> Clusters:
+    with user_errors(tenant.access, "read the whole cluster", which="tenant"):
+        side = await tenant_reader.read_tenant(tenant, namespace=clusters.infra.spec["tenantNamespace"])
+    return dataclasses.replace(clusters, side=side)
 
 
 async def _read_siblings(cluster: Cluster, infra: InfraCluster, tenant_id: str) -> tuple[InfraCluster, ...]:

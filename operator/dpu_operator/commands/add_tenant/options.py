@@ -18,6 +18,8 @@ class SetupOptions(InfraOptions, TenantOptions):
     shut_out: Sequence[str]
     revoke: bool
     rebuilt: bool
+    grant_consent: bool
+    named_hosts: bool
     renewal: str | None
     dpu_credential: str | None
     days: int | None
@@ -29,3 +31,5 @@ class SetupOptions(InfraOptions, TenantOptions):
         yield from super().conflicts()
         if self.filename == "-" and not (self.yes or self.dry_run):
             yield STDIN_IS_TAKEN
+        if self.named_hosts and not self.grant_consent:
+            yield "--named-hosts limits the consent, so it needs --grant-consent"

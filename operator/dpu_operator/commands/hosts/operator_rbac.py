@@ -17,8 +17,9 @@ from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
 from dpu_operator.hosts.verify import probe_objects
 from dpu_operator.model import kinds
 from dpu_operator.model.consent import POLICY_REMEDY
+from dpu_operator.model.fields import list_at, text_at
 from dpu_operator.model.kinds import Kind, Obj
-from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, HOST_LABEL, OPERATOR_ACCOUNT
+from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, HOST_LABEL, OPERATOR_ACCOUNT, Ref
 from dpu_operator.plan.delivery.pool_state import DESIRED_CONFIG, DESIRED_IMAGE
 from dpu_operator.plan.maintenance.steps import REMEDIATION
 from dpu_operator.plan.nodes.host_label import BGP_LABEL, POOL_LABEL
@@ -28,6 +29,8 @@ from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 
 _RBAC = "rbac.authorization.k8s.io"
 BINDING_LABEL = "dpu.openshift.io/consent"
+NODE_POLICY_REF = Ref(kinds.VALIDATING_POLICY, None, f"{MANAGER}-nodes")
+_NAME_IS_IN = "object.metadata.name in "
 _SYNC_WAVE = "argocd.argoproj.io/sync-wave"
 _ONLY_NAMED = f"only the hosts that the consent names. {POLICY_REMEDY}"
 _NON_ROOT = {
@@ -50,6 +53,12 @@ def objects(settings: HostsSettings, host_label: str, hosts: Collection[str] = (
     if settings.verify:
         yield from _verification(settings.verification_labels)
     yield from _roles(verify=bool(settings.verify))
+
+
+def names_hosts(node_policy: Obj | None) -> bool:
+    """Return whether the live policy `NODE_POLICY_REF` limits the account to named hosts."""
+    rules = list_at(node_policy, "spec", "validations")
+    return any(text_at(rule, "expression").startswith(_NAME_IS_IN) for rule in rules)
 
 
 def _roles(*, verify: bool) -> Iterator[Obj]:
@@ -94,7 +103,7 @@ def _nodes(host_label: str, hosts: Collection[str]) -> Iterator[Obj]:
         "may not change a node's owners, provider or networks": limits.unchanged(*limits.NODE_IDENTITY),
     }
     if hosts:
-        rules[f"may change {_ONLY_NAMED}"] = f"object.metadata.name in {cel(sorted(hosts))}"
+        rules[f"may change {_ONLY_NAMED}"] = _NAME_IS_IN + cel(sorted(hosts))
     yield from bound(_policy("nodes", [kinds.NODE], ["UPDATE"], rules))
 
 

@@ -75,7 +75,7 @@ def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False, ne
         ports=tuple(cards.ports.items()),
         obstacles=(*obstacles, *cards.obstacles),
         notes=tuple(
-            filter(None, (refusals.spare_nodes_note(free, side), *_remarks(side), forwarding, *cards.notes, *left))
+            filter(None, (refusals.spare_nodes_note(free, side), *remarks(side), forwarding, *cards.notes, *left))
         ),
     )
 
@@ -97,7 +97,8 @@ def _shared_objects(side: HostSide, functions: int, *, ip_forwarding: bool) -> I
         yield from virtual_functions.policies(network_label(side.tenant))
 
 
-def _remarks(side: HostSide) -> Iterator[str]:
+def remarks(side: HostSide) -> Iterator[str]:
+    """Yield what an administrator should know about the settings that all hosts share."""
     if port := other_mellanox(side.cards):
         yield (
             f"The SR-IOV network operator keeps its plugin mellanox, which {port} may need. In policies for the "

@@ -2,6 +2,7 @@
 
 import base64
 import dataclasses
+import json
 
 import yaml
 
@@ -58,7 +59,8 @@ class Site:
         self.tenant = Server(world.tenant.objects.values())
         self.infra.remove(secret(OF_OPERATOR))
         self.infra.remove(CONFIG)
-        self._file = tmp_path / "config.yaml"
+        self.stated = config(NAMESPACE, kubeConfigFile=OF_OPERATOR, nodeKubeConfigFile=OF_DPUS, hosts={"names": HOSTS})
+        self.file = tmp_path / "config.yaml"
         self._capsys = capsys
 
         def connect(access, **_):
@@ -74,14 +76,19 @@ class Site:
         monkeypatch.setattr(snapshot, "installed", installed)
         monkeypatch.setattr(revocation, "TOKEN_CACHE", 0)
 
+    def run(self, *options):
+        """Run the command, and return its exit code, standard output and standard error."""
+        self.file.write_text(yaml.safe_dump(self.stated))
+        return run(self._capsys, "add-tenant", "-f", str(self.file), "--tenant-kubeconfig=admin", *options)
+
     def add_tenant(self, *options, code=0):
-        """Run the command, and return all of its output."""
-        stated = config(NAMESPACE, kubeConfigFile=OF_OPERATOR, nodeKubeConfigFile=OF_DPUS, hosts={"names": HOSTS})
-        self._file.write_text(yaml.safe_dump(stated))
-        words = ("add-tenant", "-f", str(self._file), "--tenant-kubeconfig=admin", "--yes", *options)
-        result, out, err = run(self._capsys, *words)
+        """Run the command without a prompt, and return all of its output."""
+        result, out, err = self.run("--yes", *options)
         assert result == code, err
         return out + err
+
+    def add_tenant_as_json(self, *options):
+        return json.loads(self.run("--yes", "-o", "json", *options)[1])
 
     def before_each_write(self, action):
         """Await `action(ref)` before each write of the command, but not before those of the action itself."""
