@@ -32,6 +32,9 @@ package: setup ## build a wheel with the commands in dist/, for pip, pipx or uv
 images: setup ## build the two container images; BASE_IMAGE=… PLATFORM=linux/arm64 REGISTRY=… TAG=… SBOM=<folder>
 	@$(PY) -m tools.images
 
+push: setup ## build both images for amd64 and arm64, push them, and write dist/values.yaml for Helm; REGISTRY=… TAG=…
+	@$(PY) -m tools.images.push
+
 bundle: setup ## generate the OLM bundle in charts/olm/bundle; OPERATOR_IMAGE=… AGENT_IMAGE=…, each by digest
 	@$(PY) -m tools.bundle bundle
 
@@ -78,4 +81,4 @@ bench: setup ## run the benchmarks; BASE=<commit> compares, ONLY=<parts> selects
 lock: ## regenerate the lock files
 	@requirements/lock.sh
 
-.PHONY: help setup demo render dpu package images bundle catalog dashboards reference docs lint check test test-more test-all release-check coverage bench lock
+.PHONY: help setup demo render dpu package images push bundle catalog dashboards reference docs lint check test test-more test-all release-check coverage bench lock

@@ -1,4 +1,4 @@
-# Pass this file to Helm with --values, and the two images with --set.
+# Pass this file to Helm with --values, after dist/values.yaml, which `make push` writes.
 
 # Also label the operator's namespace with openshift.io/cluster-monitoring=true.
 monitoring: true

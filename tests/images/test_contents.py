@@ -11,7 +11,7 @@ from packaging.utils import canonicalize_name
 
 import dpu_operator
 from tools.images import archives, contents, debian, recipe
-from tools.images.__main__ import describe
+from tools.images.local import describe
 from tools.images.recipe import AGENT, OPERATOR
 from tools.programs import directories, workstation
 

@@ -1,7 +1,7 @@
 """The documented commands to build, push and mirror the images and the catalog, against real registries.
 
-They run in a copy of the repository, because they write files. Unlike in the documentation, the images are built for
-this machine's architecture and on the tests' own base image.
+They run in a copy of the repository, because they write files. Unlike in the documentation, the images are built on
+the tests' own base image, which the registry serves for both architectures.
 """
 
 import json
@@ -20,7 +20,7 @@ from dpu_shared import __version__
 from tests.boot.machine import mirrored
 from tests.install.test_bundle import properties
 from tests.unit.docpages import blocks, page, section
-from tools.images import archives, recipe
+from tools.images import archives, contents, recipe
 from tools.images.registry_server import Registry, plain_registry
 from tools.programs import binaries, directories, packages, workstation
 
@@ -38,8 +38,6 @@ class Publisher:
     clone: Path
     registry: Registry
     variables: dict[str, str] = field(default_factory=dict)
-    built: str = ""
-    """The output of `make images`."""
 
     def run(self, commands):
         """Run a code block from the documentation and return its output. Every command must succeed."""
@@ -82,6 +80,7 @@ def publisher(tmp_path_factory):
         made.variables = {
             **archives.store().environment(),
             **archives.BASES,
+            "BASE_IMAGE": f"{registry.host}/base:v1",
             "SOURCE_DATE_EPOCH": "0",
             "CONTAINERS_REGISTRIES_CONF": str(made.conf),
             "REGISTRY": f"{registry.host}/dpu",
@@ -89,16 +88,26 @@ def publisher(tmp_path_factory):
         made.registries(PLAIN.format(registry.host))
         images, offer = (first(heading) for heading in ("## The images", "### By OLM"))
         try:
-            assert "linux/arm64" in images
             with archives.store().building():
-                made.built = made.run(images.replace("linux/arm64", f"{HERE} SBOM=dist"))
+                publish_base(made)
+                made.run(f"{images.strip()} SBOM=dist")
                 made.run(offer)
             yield made
         finally:
-            names = [f"{registry.host}/dpu/{image}:v1" for image in IMAGES]
             with archives.store().building():
+                stored = made.run(f"{recipe.tool()} images --format '{{{{.Name}}}}:{{{{.Tag}}}}'").split()
+                names = [name for name in stored if name.startswith(f"{registry.host}/")]
                 subprocess.run([recipe.tool(), "rmi", *names], env=os.environ | made.variables, check=False)
             shutil.rmtree(folder)
+
+
+def publish_base(publisher):
+    """Push the tests' base images as one manifest list, like the default base."""
+    members = (archives.BASES["BASE_IMAGE"], archives.bases_for_a_dpu()["BASE_IMAGE"])
+    publisher.run(f"""buildah manifest create bases
+        trap 'buildah manifest rm bases' EXIT
+        for member in {" ".join(members)}; do buildah manifest add bases containers-storage:$member; done
+        buildah manifest push --all bases docker://$BASE_IMAGE""")
 
 
 def first(heading):
@@ -139,12 +148,40 @@ def served(publisher):
 
 def test_make_images_prints_size_breakdown(publisher):
     shown = {"dpu-operator": "kubernetes", "dpu-agent": "pyroute2"}
-    for description, (program, package) in zip(publisher.built.strip().split("\n\n"), shown.items(), strict=True):
+    commands = first("### Images for one architecture").replace("linux/arm64", HERE)
+    # Use other names and digest files than `make push`, whose results the other tests read.
+    commands = commands.replace("v1", "single").replace(".digest", ".single")
+    with archives.store().building():
+        built = publisher.run(commands)
+    for description, (program, package) in zip(built.strip().split("\n\n"), shown.items(), strict=True):
         name, total, base, packages, ours = description.splitlines()
-        assert name == f"{publisher.variables['REGISTRY']}/{program}:v1"
+        assert name == f"{publisher.variables['REGISTRY']}/{program}:single"
         assert re.search(rf"{HERE}, \d+ MB to pull", total)
         assert package in packages
         assert [line.split()[1] for line in (total, base, packages, ours)] == ["MB"] * 4
+
+
+@pytest.mark.parametrize("member", ["operator", "agent"])
+@pytest.mark.parametrize(("architecture", "machine"), [("amd64", "x86_64"), ("arm64", "aarch64")])
+def test_values_name_an_image_for_each_architecture(publisher, tmp_path, member, architecture, machine):
+    image = yaml.safe_load((publisher.clone / "dist/values.yaml").read_text())["images"][member]
+    assert image == f"{publisher.variables['REGISTRY']}/dpu-{member}@{publisher.digest(f'dpu-{member}')}"
+    archive = tmp_path / "image.tar"
+    publisher.run(
+        f"skopeo copy --src-tls-verify=false --override-arch={architecture} docker://{image} oci-archive:{archive}"
+    )
+    pulled = contents.read(archive)
+    assert pulled.config["architecture"] == architecture
+    # The standard library comes from the base image, and the other modules from the builder.
+    modules = (re.search(r"\.cpython-\d+-(\w+)-linux-gnu\.so$", path) for path in pulled.files)
+    assert {module[1] for module in modules if module} == {machine}
+
+
+def test_base_for_one_architecture_is_rejected(publisher):
+    values = (publisher.clone / "dist/values.yaml").read_text()
+    with archives.store().building(), pytest.raises(AssertionError, match="Set BASE_IMAGE to a manifest list"):
+        publisher.run(f"make push TAG=v2 BASE_IMAGE={archives.BASES['BASE_IMAGE']}")
+    assert (publisher.clone / "dist/values.yaml").read_text() == values
 
 
 def test_documented_commands_push_bundle_and_catalog(publisher):
@@ -158,8 +195,9 @@ def test_documented_commands_push_bundle_and_catalog(publisher):
 
 
 @pytest.mark.parametrize(("program", "lock"), [("dpu-operator", "operator.txt"), ("dpu-agent", "agent.txt")])
-def test_sbom_lists_the_installed_packages(publisher, program, lock):
-    sbom = json.loads((publisher.clone / "dist" / f"{program}.spdx.json").read_text())
+@pytest.mark.parametrize("architecture", ["amd64", "arm64"])
+def test_sbom_lists_the_installed_packages(publisher, program, lock, architecture):
+    sbom = json.loads((publisher.clone / "dist" / f"{program}.{architecture}.spdx.json").read_text())
     listed = {(each["name"].lower().replace("_", "-"), each.get("versionInfo")) for each in sbom["packages"]}
     locked = re.findall(r"^(\S+)==(\S+) \\$", (publisher.clone / "requirements" / lock).read_text(), re.MULTILINE)
     assert len(locked) > 10

@@ -10,6 +10,8 @@ from pathlib import Path
 
 from tests.install import commands
 from tests.install.helm import Helm
+from tools.images import push
+from tools.images.recipe import AGENT, OPERATOR
 from tools.lab.operator_run import operator_environment
 from tools.programs import binaries, directories
 
@@ -64,6 +66,10 @@ class Shell:
             )  # fmt: skip
         assert ran.returncode == ends, f"{text}\n{ran.stdout}{ran.stderr}"
         return ran.stdout
+
+    def record_push(self, operator="sha256:" + "a9" * 32, agent="sha256:" + "a9" * 32):
+        """Write the files that `make push` leaves for images with these digests."""
+        push.write_files(self.folder, self._environment()["REGISTRY"], {OPERATOR: operator, AGENT: agent})
 
     def watch(self, command, *, until):
         """Run a command that does not end on a terminal, and return what it has shown when `until` appears."""

@@ -71,9 +71,9 @@ def stage(site):
 def reader(site, stage, tmp_path):
     """A reader with the files that the docs assume: one from the tenant's administrator, the others from a registry."""
     (tmp_path / "tenant-admin.kubeconfig").write_text(stage.lab.tenant.admin_kubeconfig.read_text())
-    for program in ("dpu-operator", "dpu-agent"):
-        (tmp_path / f"{program}.digest").write_text("sha256:" + "a9" * 32)
-    return Reader(Shell(site.helm, tmp_path), elsewhere=("### By OLM", *OF_0_3_0))
+    shell = Shell(site.helm, tmp_path)
+    shell.record_push()
+    return Reader(shell, elsewhere=("### By OLM", *OF_0_3_0))
 
 
 @pytest.mark.timeout(1800)
@@ -107,7 +107,8 @@ def install_the_operator(stage, reader):
     reader.run_block("kind: MachineConfigPool")
     reader.run_block("kubectl label node dpu-0")
     stage.lab.wait_pool()
-    reader.skip_block("make images", "tests/images builds and pushes them, with registries for that")
+    for fragment in ("make push", "make images"):
+        reader.skip_block(fragment, "tests/images builds and pushes them, with registries for that")
     for fragment in ("cosign sign", "cosign verify "):
         reader.skip_block(fragment, "tests/images signs and verifies them")
     reader.run_block("helm install dpu-network-operator")

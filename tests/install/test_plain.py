@@ -35,9 +35,9 @@ def site(tmp_path):
 
 @pytest.fixture
 def shell(site, tmp_path):
-    for program in ("dpu-operator", "dpu-agent"):
-        (tmp_path / f"{program}.digest").write_text("sha256:" + "a9" * 32)
-    return Shell(site.helm, tmp_path)
+    made = Shell(site.helm, tmp_path)
+    made.record_push()
+    return made
 
 
 def test_tenant_is_served_without_openshift(site, shell):

@@ -75,8 +75,7 @@ class Site:
 
     def install(self, agent_digest):
         """Install the operator as "Without OpenShift" prints it."""
-        (self.shell.folder / "dpu-operator.digest").write_text(self.images.operator(self.lab.registry))
-        (self.shell.folder / "dpu-agent.digest").write_text(agent_digest)
+        self.shell.record_push(self.images.operator(self.lab.registry), agent_digest)
         self.shell.run(manual("without-openshift.md", "## Steps")[0])
 
     def add_tenant(self, *options, **spec):

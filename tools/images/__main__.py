@@ -4,102 +4,28 @@ With SBOM=DIR, also write each image's software bill of materials there.
 """
 
 import os
-import subprocess
 import sys
-import tempfile
-from collections.abc import Iterator, Sequence
-from pathlib import Path
+from collections.abc import Sequence
 
-from dpu_shared import __version__
-from tools.images import contents, recipe
-from tools.images.recipe import AGENT, OPERATOR, Recipe
-from tools.programs import artifacts, directories, packages
+from tools.images import local
+from tools.images.recipe import AGENT, OPERATOR
 from tools.programs.errors import LabError
-
-_SHOWN = 6
-_MB = 1_000_000
 
 
 def main(programs: Sequence[str]) -> int:
     """Build the named images (by default both) as configured by the environment. Return 1 on failure."""
+    variables = os.environ
     try:
-        options = [*recipe.for_platform(os.environ.get("PLATFORM", "")), *_time()]
         for image in (each for each in (OPERATOR, AGENT) if not programs or each.program in programs):
-            print(f"{_built(image, options)}\n", flush=True)
+            name = f"{variables.get('REGISTRY', 'localhost')}/{image.program}:{variables.get('TAG', 'latest')}"
+            built = local.build(image, name, variables.get("PLATFORM", ""), sbom_name=image.program)
+            print(f"{name}\n{local.describe(built)}\n", flush=True)
     except LabError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         return 130
     return 0
-
-
-def _built(image: Recipe, options: Sequence[str]) -> str:
-    variables = os.environ
-    name = f"{variables.get('REGISTRY', 'localhost')}/{image.program}:{variables.get('TAG', 'latest')}"
-    arguments = {
-        key: variables[key] for key in ("BASE_IMAGE", "BUILDER_IMAGE", "VERSION", "RELEASE") if key in variables
-    }
-    artifacts.step(f"building {name}", recipe.build(image, name, arguments | dict(_origin()), *options))
-    with tempfile.TemporaryDirectory() as folder:
-        archive = Path(folder) / "image.tar"
-        artifacts.step("inspecting the image", [recipe.tool(), "push", name, f"oci-archive:{archive}"])
-        if sboms := variables.get("SBOM"):
-            _write_sbom(archive, image.program, Path(sboms) / f"{image.program}.spdx.json")
-        return f"{name}\n{describe(contents.read(archive))}"
-
-
-def _write_sbom(archive: Path, program: str, target: Path) -> None:
-    scan = ("scan", f"oci-archive:{archive}", f"--source-name={program}", f"--source-version={_version()}")
-    offline = {"SYFT_CHECK_FOR_APP_UPDATE": "false"}
-    artifacts.step(
-        f"writing {target}", [packages.packaged_or_own("syft"), *scan, f"--output=spdx-json={target}"], env=offline
-    )
-
-
-def _version() -> str:
-    return os.environ.get("VERSION", __version__)
-
-
-def describe(image: contents.Image) -> str:
-    """Return the image's size and its breakdown."""
-    base, packages, ours = image.parts()
-    shown = packages.most_common(_SHOWN)
-    named = ", ".join(f"{name} {size / _MB:.1f}" for name, size in shown)
-    rest = sum(packages.values()) - sum(size for _, size in shown)
-    lines = [
-        (image.size(), f"{image.config['os']}/{image.config['architecture']}, {image.pulled / _MB:.0f} MB to pull"),
-        (base, "base image"),
-        (sum(packages.values()), f"Python packages: {named}, others {rest / _MB:.1f}"),
-        (ours, "this project"),
-    ]
-    return "\n".join(f"{size / _MB:8.1f} MB  {what}" for size, what in lines)
-
-
-def _time() -> Iterator[str]:
-    """Date all files by the lock files' last commit, so that a code-only change keeps the package layer identical."""
-    time = os.environ.get("SOURCE_DATE_EPOCH") or _git("log", "-1", "--format=%ct", "--", "requirements")
-    if time:
-        yield f"--timestamp={time}"
-
-
-def _origin() -> Iterator[tuple[str, str]]:
-    """Yield the build arguments for the commit and, if its URL is public, the source repository."""
-    if commit := _git("rev-parse", "HEAD"):
-        changed = "-dirty" if _git("status", "--porcelain") else ""
-        yield "REVISION", commit + changed
-    address = os.environ.get("SOURCE") or _git("remote", "get-url", "origin")
-    if address.startswith("https://") and "@" not in address:
-        yield "SOURCE", address
-
-
-def _git(*args: str) -> str:
-    try:
-        return subprocess.run(
-            ["git", *args], cwd=directories.REPOSITORY, capture_output=True, text=True, check=False
-        ).stdout.strip()
-    except FileNotFoundError:
-        return ""
 
 
 if __name__ == "__main__":
