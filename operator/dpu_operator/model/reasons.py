@@ -504,6 +504,9 @@ class Reason(enum.StrEnum):
     HOST_AWAITS_DPU = ("HostAwaitsDpu", Course.PLANNED,
         "a selected host does not exist yet, or has no DPU that is mapped and ready; other hosts do not wait for it",
         "[add the host](add-host.md), or remove it from `spec.hosts`")
+    HOST_NOT_FOUND = ("HostNotFound", Course.PLANNED,
+        "outside the condition: the tenant has no node of a name in `spec.hosts`", "correct it, or let the host join")
+    NOT_SELECTED = ("NotSelected", Course.PLANNED, "only in commands: `spec.hosts` omits a host", "add it if you wish")
     MOVED_BY_COMMAND = ("MovedByCommand", Course.PLANNED,
         "a command or another OVNKubeConfig is moving a host, or has taken it back, so the operator leaves it alone",
         "follow the message")

@@ -3,11 +3,11 @@
 import datetime as dt
 from collections.abc import Sequence
 
-from dpu_operator.model.course import Course
+from dpu_operator.model.fields import list_at
 from dpu_operator.model.kinds import Obj, kind_of
 from dpu_operator.model.planned import Condition, Counts, TenantPlan, Truth
 from dpu_operator.model.reasons import Reason
-from dpu_operator.plan.conditions.summary import TYPES, good_status, standard
+from dpu_operator.plan.conditions.summary import TYPES, good_status, standard, wait_order
 from dpu_shared.safe_text import bounded
 
 
@@ -37,7 +37,7 @@ def build_status(plan: TenantPlan, *, before: Obj, generation: int, now: dt.date
 
 
 def state(conditions: Sequence[Condition], counts: Counts, hosts: Obj | None = None) -> str:
-    """Return `Ready` or the most important reason, followed by the progress if there is any, as in `Updating 1/3`."""
+    """Return `Ready` or the most important reason, with its progress or its host, as in `Updating 1/3`."""
     by_type = {condition.type: condition for condition in conditions}
     summary = [by_type[kind] for kind in ("Degraded", "Progressing") if kind in by_type]
     bad = [each for each in summary if each.status is Truth.TRUE]
@@ -45,11 +45,14 @@ def state(conditions: Sequence[Condition], counts: Counts, hosts: Obj | None = N
     found = next((each for each in bad if each.reason is Reason.REMOVING), next(iter(bad), None))
     if found is None:
         others = (each for each in conditions if each not in summary and each.status is not good_status(each.type))
-        found = min(others, key=lambda each: (each.reason.course is Course.PLANNED, each.type in TYPES), default=None)
+        found = min(others, key=lambda each: (wait_order(each), each.type in TYPES), default=None)
     if found is None:
         return "Ready"
     if hosts and found.reason in (Reason.HANDING_OVER, Reason.TAKING_BACK):
         return f"{found.reason} {hosts['done']}/{hosts['total']}"
+    held = (each for each in list_at(hosts, "pending") if each.get("reason") in _HELD.get(found.reason, ()))
+    if first := next(held, None):
+        return bounded(f"{first['reason']} {first['name']}", _STATE_LIMIT)
     if found.reason in _COUNTED and counts.total:
         done = counts.updated if found.reason is Reason.UPDATING else counts.serving
         return f"{found.reason} {done}/{counts.total}"
@@ -60,6 +63,14 @@ _COUNTED = (
     Reason.UPDATING, Reason.ROLLING_OUT, Reason.STARTING, Reason.SOME_PODS_NOT_READY, Reason.WAITING_FOR_HOST,
     Reason.WAITING_FOR_HAND_OVER,
 )  # fmt: skip
+
+_HELD = {
+    Reason.HOST_AWAITS_DPU: (Reason.HOST_AWAITS_DPU, Reason.HOST_NOT_FOUND),
+    Reason.HOST_CORDONED: (Reason.HOST_CORDONED,),
+    Reason.MOVED_BY_COMMAND: (Reason.MOVED_BY_COMMAND,),
+}
+"""By the reason of HostsRolledOut, those of the hosts in `status.hosts.pending` that cause it."""
+_STATE_LIMIT = 128
 
 _FACTS = {"topology": 64, "tenantVersion": 256, "tenantServer": 320, "tenantID": 64, "image": 1024}
 """The CRD's length limits. Some values come from the tenant, which must not be able to make the status invalid."""

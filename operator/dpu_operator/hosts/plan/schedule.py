@@ -48,6 +48,8 @@ class Move:
     held: Reason | None = None
     """Why it may not start. Other hosts do not wait for it."""
     message: str = ""
+    exists: bool = True
+    """False for a name in `spec.hosts` that no Node has."""
 
     @property
     def waits(self) -> bool:

@@ -94,7 +94,8 @@ def diff_spec(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, Ser
         moves = _with_dpus(moves, new, serving_dpus(infra, tenant) if dpus is None else dpus)
     for name in (settings.names | settings.take_back) - set(map(name_of, tenant.nodes)):
         direction = Direction.TAKE_BACK if name in settings.take_back else Direction.HAND_OVER
-        moves.append(Move(name, direction, held=Reason.HOST_AWAITS_DPU, message=f"The tenant has no node {name}."))
+        message = f"The tenant has no node {name}."
+        moves.append(Move(name, direction, held=Reason.HOST_AWAITS_DPU, message=message, exists=False))
     moves.sort(key=lambda move: (not move.under_way, natural(move.host)))
     return SpecDiff(settings, tuple(moves), done, warnings, left_over)
 

@@ -89,7 +89,10 @@ class StatusBuilder:
         moves, done = self.moves, len(self.diff.done)
         attempt, under_way = {"attempt": self.diff.settings.attempt}, sum(move.under_way for move in moves)
         status = {
-            "pending": [_item(move, move.failure or move.message) for move in moves[:_LISTED]],
+            "pending": [
+                _item(move, move.failure or move.message) | {"reason": str(self._reason(move))}
+                for move in moves[:_LISTED]
+            ],
             "failures": [_item(move, move.failure) | attempt for move in moves if move.failure][:_LISTED],
             "checks": [
                 {"result": str(each.result), "message": _for_status(each.message)}
@@ -111,6 +114,18 @@ class StatusBuilder:
         for each in self.checks[:_LISTED]:
             reason = Reason.HOST_CHECK_FAILED if each.result is CheckResult.FAILED else Reason.HOST_WARNING
             yield each.pattern, _false(reason, str(each))
+
+    def _reason(self, move: Move) -> Reason:
+        """Return why a host is still pending."""
+        if move.failure:
+            return Reason.HOST_MOVE_FAILED
+        if not move.exists:
+            return Reason.HOST_NOT_FOUND
+        if move.held and move.held is not MOVING[move.direction]:
+            return move.held
+        if self.diff.settings.paused and not move.under_way:
+            return Reason.HOSTS_PAUSED
+        return MOVING[move.direction]
 
     def _condition(self) -> Condition:
         done = len(self.diff.done)

@@ -116,6 +116,13 @@ def by_priority(persistent: Iterable[Condition]) -> list[Condition]:
     return sorted(found, key=lambda c: (c.reason in WARNINGS, drain_blocked and c.reason is Reason.NODE_DEGRADED))
 
 
+def wait_order(condition: Condition) -> int:
+    """Return a sort key that puts planned waits last. Among them, why a host does not start explains the others."""
+    if condition.reason.course is not Course.PLANNED:
+        return 0
+    return 1 if condition.type == "HostsRolledOut" else 2
+
+
 def _is_persistent(
     condition: Condition, before: Sequence[Obj], now: dt.datetime | None, records: Evaluated[Health]
 ) -> bool:

@@ -11,7 +11,7 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import MESSAGE_LIMIT, Condition, Counts, NodeNote, TenantPlan, Truth
 from dpu_operator.model.reasons import known_reason
 from dpu_operator.report.events import event_for, is_bad, node_event
-from dpu_operator.report.status import build_status, changed_conditions
+from dpu_operator.report.status import build_status, changed_conditions, state
 from tests import libyaml as yaml
 from tests.unit.operator.commands.render.test_folder import CRD
 from tests.unit.operator.plan.conditions.test_transitions import TRANSITIONS, broken
@@ -57,6 +57,20 @@ def status(*conditions, before=None, now=EARLY, generation=1):
 def test_state_summarizes_the_conditions(conditions, word):
     counts = Counts(total=7, updated=3, serving=2)
     assert build_status(plan(*conditions, counts=counts), before={}, generation=1, now=EARLY)["state"] == word
+
+
+@pytest.mark.parametrize(
+    ("reason", "of_host", "other", "word"),
+    [
+        ("HostAwaitsDpu", "HostNotFound", "WaitingForHandOver", "HostNotFound worker-7"),
+        ("HostCordoned", "HostCordoned", "WaitingForHandOver", "HostCordoned worker-7"),
+        ("HostsPaused", "HostsPaused", "WaitingForHandOver", "HostsPaused"),
+        ("HostAwaitsDpu", "HostAwaitsDpu", "NoMachines", "NoMachines"),
+    ],
+)
+def test_state_shows_why_a_host_does_not_start(reason, of_host, other, word):
+    conditions = [condition("False", other), condition("False", reason, kind="HostsRolledOut")]
+    assert state(conditions, Counts(), {"pending": [{"name": "worker-7", "reason": of_host}]}) == word
 
 
 def test_condition_has_all_required_fields():

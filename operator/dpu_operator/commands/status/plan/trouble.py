@@ -125,4 +125,5 @@ def by_conditions(written: Sequence[Obj], now: dt.datetime) -> tuple[Trouble, ..
     if not first and degraded and summary.is_failing(degraded) and all(c.reason != degraded.reason for c in persistent):
         first = [degraded]  # a failed write, or a health record that no other condition covers
     changing = [each for each in failing if each.reason.course is Course.TRANSIENT]
-    return tuple(map(as_trouble, dict.fromkeys((*first, *persistent, *changing, *parts))))
+    others = sorted(parts, key=summary.wait_order)
+    return tuple(map(as_trouble, dict.fromkeys((*first, *persistent, *changing, *others))))

@@ -95,6 +95,21 @@ def test_host_without_a_ready_dpu_holds_up_no_other(world):
     assert ("dpu-0 is not ready" in waits[HOST], waits["not-yet"]) == (True, "The tenant has no node not-yet.")
 
 
+@pytest.mark.parametrize(
+    ("node", "hosts", "reason"),
+    [
+        ({}, SELECTED, "HandingOver"),
+        ({}, SELECTED | {"paused": True}, "HostsPaused"),
+        ({}, {"names": ["typo"]}, "HostNotFound"),
+        (CORDONED, SELECTED, "HostCordoned"),
+        (SERVED, LISTED, "TakingBack"),
+    ],
+)
+def test_pending_host_has_its_reason(world, node, hosts, reason):
+    mark(world, **node)
+    assert [each["reason"] for each in planned(world, hosts).report().status["pending"]] == [reason]
+
+
 UNUSABLE = {
     "'team=Net Ops', which is not a valid label": {"verificationLabels": {"team": "Net Ops"}},
     "privileged pods": {"verificationLabels": {"pod-security.kubernetes.io/enforce": "privileged"}},
