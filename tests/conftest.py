@@ -16,6 +16,9 @@ os.environ["PATH"] = workstation.search_path()
 # Many containers disable bytecode caching. Every worker and subprocess would then recompile its modules.
 sys.dont_write_bytecode = False
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+# No test may reach the developer's own tenant.
+os.environ.pop("DPU_TENANT_KUBECONFIG", None)
+os.environ.pop("DPU_TENANT_CONTEXT", None)
 # Several control planes share few processors. With one thread each, they need a tenth less CPU time.
 os.environ.setdefault("GOMAXPROCS", "1")
 

@@ -2,6 +2,7 @@
 
 import argparse
 import dataclasses
+import os
 import re
 from argparse import ArgumentParser
 from collections.abc import Callable
@@ -17,6 +18,9 @@ Commands: TypeAlias = "argparse._SubParsersAction[ArgumentParser]"  # noqa: SLF0
 _Options = TypeVar("_Options", bound=Options)
 _INFRA_KUBECONFIG = (
     "the infra cluster's kubeconfig; default: $KUBECONFIG, then ~/.kube/config, then the pod's ServiceAccount"
+)
+_TENANT_KUBECONFIG = (
+    "the tenant administrator's kubeconfig; default: $DPU_TENANT_KUBECONFIG, with the context $DPU_TENANT_CONTEXT"
 )
 _DURATION = re.compile(r"(?:([0-9]{1,5})d)?(?:([0-9]{1,6})h)?(?:([0-9]{1,8})m)?(?:([0-9]{1,9})(?:(?:\.[0-9]+)?s)?)?")
 
@@ -41,9 +45,10 @@ def bind(command: ArgumentParser, options: type[_Options], main: Callable[[_Opti
 
 
 def typed(options: type[_Options], parsed: argparse.Namespace, **instead: object) -> _Options:
-    """Fill each field with the parsed option of its name."""
+    """Fill each field with the parsed option of its name, or else from its environment variable."""
     values = vars(parsed) | instead
-    return options(**{field.name: values[field.name] for field in dataclasses.fields(options)})
+    given = options(**{field.name: values[field.name] for field in dataclasses.fields(options)})
+    return given.with_environment(os.environ)
 
 
 def add_filename(command: ArgumentParser, *, required: bool = True) -> None:
@@ -65,9 +70,7 @@ def add_both_clusters(command: ArgumentParser, *, released_names: bool = False) 
     add_infra_cluster(command, alias="--infra" if released_names else "")
 
 
-def add_tenant_cluster(
-    command: ArgumentParser, *, alias: str = "", text: str = "the tenant administrator's kubeconfig"
-) -> None:
+def add_tenant_cluster(command: ArgumentParser, *, alias: str = "", text: str = _TENANT_KUBECONFIG) -> None:
     """Add the options of `TenantOptions`. `alias` is the kubeconfig's option in earlier releases."""
     command.add_argument(*filter(None, ("--tenant-kubeconfig", alias)), metavar="FILE", type=non_empty, help=text)
     command.add_argument(
@@ -86,8 +89,19 @@ def add_infra_cluster(command: ArgumentParser, *, alias: str = "--kubeconfig", t
 
 
 def add_tenant_filter(command: ArgumentParser, text: str) -> None:
-    """Add --tenant, which restricts a command to one tenant. `text` is its help."""
-    completes(command.add_argument("--tenant", metavar="NAMESPACE[/NAME]", type=non_empty, help=text), "tenants")
+    """Add -n or --tenant, which restricts a command to one tenant. `text` is its help."""
+    option = command.add_argument(
+        "-n", "--namespace", "--tenant", dest="tenant", metavar="NAMESPACE[/NAME]", type=non_empty, help=text
+    )
+    completes(option, "tenants")
+
+
+def add_all_namespaces(command: ArgumentParser) -> None:
+    """Add -A, which undoes an earlier -n."""
+    command.add_argument(
+        "-A", "--all-namespaces", dest="tenant", action="store_const", const=None,
+        help="the OVNKubeConfigs of all namespaces, which is the default",
+    )  # fmt: skip
 
 
 def completes(action: argparse.Action, names: str) -> None:
@@ -127,6 +141,16 @@ def non_empty(text: str) -> str:
     if not text.strip():
         raise argparse.ArgumentTypeError("is empty; check for an unset shell variable")
     return text
+
+
+def node_name(text: str) -> str:
+    """Parse NAME, or node/NAME as kubectl accepts it and `-o name` prints it."""
+    kind, slash, name = text.partition("/")
+    if not slash:
+        return non_empty(text)
+    if kind.lower() not in ("node", "nodes", "no"):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a node: use NAME or node/NAME")
+    return non_empty(name)
 
 
 def label(text: str) -> tuple[str, str]:

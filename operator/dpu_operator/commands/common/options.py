@@ -1,7 +1,8 @@
 """The typed values that commands receive. Each command adds its own fields, named like its options."""
 
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import Self
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -11,6 +12,10 @@ class Options:
     def conflicts(self) -> Iterator[str]:
         """Yield a message for each combination of options that is not valid."""
         yield from ()
+
+    def with_environment(self, environment: Mapping[str, str]) -> Self:  # noqa: ARG002 - subclasses use it
+        """Return the options with their defaults from environment variables."""
+        return self
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,7 +39,19 @@ class TenantOptions(Options):
 
     def conflicts(self) -> Iterator[str]:
         if not self.names_tenant:
-            yield "the following arguments are required: --tenant-kubeconfig or --tenant-context"
+            yield (
+                "the following arguments are required: --tenant-kubeconfig or --tenant-context "
+                "(or set DPU_TENANT_KUBECONFIG or DPU_TENANT_CONTEXT)"
+            )
+
+    def with_environment(self, environment: Mapping[str, str]) -> Self:
+        if self.tenant_kubeconfig:
+            return self  # the variable's context belongs to another file, and may name another cluster in this one
+        return replace(
+            self,
+            tenant_kubeconfig=environment.get("DPU_TENANT_KUBECONFIG") or None,
+            tenant_context=self.tenant_context or environment.get("DPU_TENANT_CONTEXT") or None,
+        )
 
 
 @dataclass(frozen=True, kw_only=True)

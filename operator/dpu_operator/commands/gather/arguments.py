@@ -5,6 +5,7 @@ import datetime as dt
 
 from dpu_operator.commands.common.arguments import (
     Commands,
+    add_all_namespaces,
     add_command,
     add_infra_cluster,
     add_tenant_cluster,
@@ -12,6 +13,7 @@ from dpu_operator.commands.common.arguments import (
     bind,
     completes,
     duration,
+    node_name,
     non_empty,
     number,
 )
@@ -51,6 +53,7 @@ def add(commands: Commands) -> None:
     )  # fmt: skip
     add_infra_cluster(command)
     add_tenant_filter(command, "collect only this namespace or OVNKubeConfig, and its DPUs")
+    add_all_namespaces(command)
     add_tenant_cluster(
         command,
         text="the kubeconfig of the tenant's administrator, to also collect the pools, SR-IOV policies and card\n"
@@ -64,7 +67,7 @@ def add(commands: Commands) -> None:
         "--since-time", metavar="TIME", type=_time, help="only logs after this time, such as 2026-12-21T08:00:00Z"
     )
     dpu = command.add_argument(
-        "--dpu", metavar="NODE", action="append", type=non_empty, default=[],
+        "--dpu", metavar="NODE", action="append", type=node_name, default=[],
         help="collect logs only from this DPU, given by its own or its host's name; can be repeated",
     )  # fmt: skip
     completes(dpu, "nodes")

@@ -1,8 +1,9 @@
 """The typed options of `dpu-operator gather`."""
 
 import datetime as dt
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Self
 
 from dpu_operator.commands.common.options import InfraOptions, TenantOptions
 
@@ -22,3 +23,7 @@ class GatherOptions(InfraOptions, TenantOptions):
 
     def conflicts(self) -> Iterator[str]:
         yield from ()  # the tenant's administrator is optional
+
+    def with_environment(self, environment: Mapping[str, str]) -> Self:  # noqa: ARG002
+        """Ignore the variables, which would make a plain `gather` fail as soon as there are several tenants."""
+        return self

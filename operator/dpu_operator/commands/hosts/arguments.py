@@ -14,6 +14,7 @@ from dpu_operator.commands.common.arguments import (
     completes,
     duration,
     label,
+    node_name,
     non_empty,
     number,
 )
@@ -178,11 +179,13 @@ def _add_prepare(command: ArgumentParser) -> None:
 
 
 def _add_move(command: ArgumentParser, direction: str) -> None:
-    hosts = command.add_argument("hosts", metavar="HOST", nargs="*", type=non_empty, help="a node of the tenant")
+    hosts = command.add_argument("hosts", metavar="HOST", nargs="*", type=node_name, help="a node of the tenant")
     completes(hosts, "hosts")
     add_rollout(command)
     if direction == "hand-over":
         add_verification(command)
+        # This abbreviation was released before --namespace made it ambiguous.
+        command.add_argument("--n", dest="verify", action="store_false", default=None, help=argparse.SUPPRESS)
     add_confirmation(command, "the checks and steps")
     add_resource(command)
     add_output(command, "text", "json")

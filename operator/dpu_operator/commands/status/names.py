@@ -26,7 +26,7 @@ def main(kind: str, words: Sequence[str]) -> int:
     """Print the names of this kind, from the infra cluster that the words typed so far select."""
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
     alias = "--kubeconfig" if _KUBECONFIG_IS_INFRAS.intersection(words[:3]) else "--infra"
-    for names in (("--infra-kubeconfig", alias), ("--infra-context", "--context"), ("--tenant",)):
+    for names in (("--infra-kubeconfig", alias), ("--infra-context", "--context"), ("--tenant", "--namespace", "-n")):
         parser.add_argument(*names, nargs="?")
     # bash splits --option=value into three words, and has not expanded them yet.
     typed, _ = parser.parse_known_args([os.path.expanduser(word) for word in words if word != "="])  # noqa: PTH111

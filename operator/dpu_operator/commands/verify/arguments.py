@@ -9,7 +9,7 @@ from dpu_operator.commands.common.arguments import (
     completes,
     duration,
     label,
-    non_empty,
+    node_name,
 )
 from dpu_operator.commands.verify.options import VerifyOptions
 
@@ -46,7 +46,7 @@ def add(commands: Commands) -> None:
         description="Send real traffic from short-lived pods on a host, and report whether its DPU offloads it.",
         epilog=_EPILOG,
     )
-    hosts = command.add_argument("hosts", metavar="HOST", nargs="+", type=non_empty, help="a node of the tenant")
+    hosts = command.add_argument("hosts", metavar="HOST", nargs="+", type=node_name, help="a node of the tenant")
     completes(hosts, "hosts")
     add_resource(command, released_names=True)
     command.add_argument(
