@@ -42,7 +42,8 @@ def test_uvicorn_calls_the_overridden_methods():
 
 
 @pytest.mark.exhaustive
-def test_status_does_not_import_the_kubernetes_client():
-    code = "import sys, dpu_operator.commands.status.status; print('kubernetes' in sys.modules)"
+@pytest.mark.parametrize("library", ["kubernetes", "rich"])
+def test_status_starts_without_slow_libraries(library):
+    code = f"import sys, dpu_operator.cli, dpu_operator.commands.status.wait; print({library!r} in sys.modules)"
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
     assert result == "False\n"

@@ -38,6 +38,8 @@ class Subject(enum.StrEnum):
     LEASE = "lease"
     HOST_OVNKUBE = "host-ovnkube"
     HOST = "host"
+    ROLLOUT = "rollout"
+    """Where a host stands in `spec.hosts`. Only the commands add this fact, from the operator's `status.hosts`."""
     DRAIN = "drain"
     PODS = "pods"
 
@@ -54,7 +56,7 @@ class Fact(NamedTuple):
     deadline: dt.datetime | None = None
     """When a changing fact becomes unhealthy."""
     optional: bool = False
-    """Whether the record can be healthy although this fact is unknown."""
+    """Whether the record can be healthy although this fact is not."""
     warning: bool = False
     """Whether this healthy fact describes a problem that does not affect the host."""
 

@@ -1,10 +1,12 @@
 """`dpu-operator explain NODE`: the health record of one DPU or host, with its causes and their remedies."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from dpu_operator.commands.common.access import infra_access
+from dpu_operator.commands.status import wrapping
 from dpu_operator.commands.status.options import ExplainOptions
+from dpu_operator.commands.status.plan import rollout
 from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, is_transition
 from dpu_operator.commands.status.status import read_tenants
 from dpu_operator.kube.access import Access
@@ -13,7 +15,7 @@ from dpu_operator.model.course import Course
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.outlook import outlook
 from dpu_operator.model.prose import listed
-from dpu_operator.model.reasons import known_reason
+from dpu_operator.model.reasons import Reason, known_reason
 from dpu_operator.model.shell import quoted
 from dpu_shared import console, firmware
 from dpu_shared.errors import UserError
@@ -25,6 +27,8 @@ _MARKS = {
     State.WAITING: "waits",
     State.UNKNOWN: "?",
 }
+_TERMINAL_MARKS = _MARKS | {State.CHANGING: "changing", State.WAITING: "waiting", State.UNKNOWN: "unknown"}
+"""Scripts may read the released marks from a pipe."""
 
 
 def main(options: ExplainOptions) -> int:
@@ -33,6 +37,8 @@ def main(options: ExplainOptions) -> int:
     tenant, record = find(asyncio.run(_read(access, options.tenant or "")), options.node)
     if options.output == "json":
         console.show_json(as_data(tenant, record, with_cause=True))
+    elif wrapping.is_terminal():
+        console.show(*fitted_text(tenant, record, wrapping.terminal_width()))
     else:
         console.show(*text(tenant, record))
     return 0 if is_good(tenant, record) else 3
@@ -74,6 +80,8 @@ def _places(found: Sequence[tuple[TenantStatus, Health]]) -> str:
 
 def _not_found(name: str, tenants: Sequence[TenantStatus]) -> UserError:
     for tenant in tenants:
+        if (fact := tenant.pending.get(name)) and name not in tenant.nodes:
+            return UserError(fact.message, fact.remedy)
         if name in tenant.nodes:
             unmapped = next((record.fact(Subject.MAPPING) for record in tenant.dpus if not record.host), None)
             annotate = f"Run `kubectl annotate node <DPU> dpu.openshift.io/tenant-node={quoted(name)}`."
@@ -94,32 +102,58 @@ def _not_found(name: str, tenants: Sequence[TenantStatus]) -> UserError:
 
 
 def text(tenant: TenantStatus, record: Health) -> list[str]:
-    """Return the lines for a terminal: each fact, and then each cause."""
-    lines = [f"{record.dpu or 'No DPU'}, of {tenant.name}, in {record.host or 'no host'}", ""]
-    lines += [f"{_mark(fact):<8}{fact.subject:<15}{fact.message}" for fact in record.facts]
-    if settings := tenant.settings.get(record.dpu):
-        lines += ["", f"Firmware settings: {firmware.summary(settings)}."]
-        lines += [f"Warning: {message}" for message in firmware.warnings(settings)]
+    """Return one line for each fact, and then the causes."""
+    facts = [f"{_mark(fact, _MARKS):<8}{fact.subject:<15}{fact.message}" for fact in record.facts]
+    return [_title(tenant, record), "", *facts, *_firmware(tenant, record), "", *_conclusion(tenant, record)]
+
+
+def fitted_text(tenant: TenantStatus, record: Health, width: int) -> list[str]:
+    """Return the same as `text`, for a terminal of this width."""
+    lines = [*wrapping.wrap(_title(tenant, record), width), ""]
+    for fact in record.facts:
+        columns = f"{_mark(fact, _TERMINAL_MARKS):<10}{fact.subject:<15}"
+        lines += wrapping.wrap(fact.message, width, first=columns, indent=len(columns))
+    for paragraph in (*_firmware(tenant, record), "", *_conclusion(tenant, record)):
+        lines += wrapping.wrap(paragraph, width)
+    return lines
+
+
+def _title(tenant: TenantStatus, record: Health) -> str:
+    return f"{record.dpu or 'No DPU'}, of {tenant.name}, in {record.host or 'no host'}"
+
+
+def _firmware(tenant: TenantStatus, record: Health) -> list[str]:
+    settings = tenant.settings.get(record.dpu)
+    if not settings:
+        return []
+    warnings = [f"Warning: {message}" for message in firmware.warnings(settings)]
+    return ["", f"Firmware settings: {firmware.summary(settings)}.", *warnings]
+
+
+def _conclusion(tenant: TenantStatus, record: Health) -> list[str]:
+    place = record.fact(Subject.ROLLOUT)
+    held = [place.message, *filter(None, [place.remedy])] if place and rollout.is_held(place) else []
     if record.awaits_hand_over and record.cause and is_good(tenant, record):
+        if place and (held or place.reason == Reason.NOT_SELECTED):
+            return held or [f"{record.host} keeps its own network. {place.message}", place.remedy]
         waits = f"Nothing is broken. {record.dpu} waits for the hand-over of {record.host}."
-        return [*lines, "", waits, *filter(None, [record.cause.remedy])]
+        return [waits, *filter(None, [record.cause.remedy])]
     if causes := tenant.causes(record):
+        lines = []
         for cause in causes:
             label = "In progress" if is_transition(cause) else "First cause" if cause is causes[0] else "Another cause"
             remedy = cause.remedy if isinstance(cause, Fact) else ""
             lines += ["", f"{label}: {cause.message}", *filter(None, [_advice(cause.state, cause.reason, remedy)])]
-        return lines
+        if place and held and all(cause.reason != place.reason for cause in causes):
+            lines += ["", *held]
+        return lines[1:]
     if tenant.troubles:
-        return [*lines, "", f"This DPU has no problem of its own. {tenant.name} reports: {tenant.troubles[0].message}"]
-    return [
-        *lines,
-        "",
-        "The host's network is not affected by the warning." if record.warning else "Nothing is broken.",
-    ]
+        return [f"This DPU has no problem of its own. {tenant.name} reports: {tenant.troubles[0].message}"]
+    return ["The host's network is not affected by the warning." if record.warning else "Nothing is broken."]
 
 
-def _mark(fact: Fact) -> str:
-    return "warning" if fact.warning else _MARKS[fact.state]
+def _mark(fact: Fact, marks: Mapping[State, str]) -> str:
+    return "warning" if fact.warning else marks[fact.state]
 
 
 def _advice(state: State, reason: str, remedy: str) -> str:

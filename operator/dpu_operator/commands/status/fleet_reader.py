@@ -49,6 +49,14 @@ HEALTH_KEYS = (
 Both = tuple[InfraCluster, TenantCluster]
 
 
+class NoResourceError(UserError):
+    """No OVNKubeConfig is selected."""
+
+    def __init__(self, tenant: str) -> None:
+        where = tenant or "in this cluster"
+        super().__init__(f"There is no OVNKubeConfig {where}.", "`kubectl get okc -A` lists them.")
+
+
 async def observe(
     cluster: Cluster,
     *,
@@ -66,7 +74,7 @@ async def observe(
 
     Raises:
         ClusterError: the infra cluster does not respond, or forbids listing the resources or the nodes.
-        UserError: `tenant` selects nothing.
+        NoResourceError: `tenant` selects nothing.
 
     """
     shared = await snapshot.cluster_wide(cluster)
@@ -80,7 +88,7 @@ async def observe(
         if tenant in ("", config["metadata"]["namespace"], full_name(config))
     }
     if tenant and not configs:
-        raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
+        raise NoResourceError(tenant)
     pending, slots = list(configs), asyncio.Semaphore(AT_ONCE)
     # With many tenants, the TLS handshakes for parallel requests would take longer than the requests.
     at_once = max(AT_ONCE // max(len(configs), 1), 1)

@@ -1,5 +1,6 @@
 """The typed options of `dpu-operator status` and `explain`."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from dpu_operator.commands.common.options import InfraOptions
@@ -12,7 +13,14 @@ class StatusOptions(InfraOptions):
     tenant: str | None = None
     unwell: bool = False
     watch: bool = False
+    wait: bool = False
+    timeout: int | None = None
+    """Seconds. None and 0 mean no limit."""
     output: str = "text"
+
+    def conflicts(self) -> Iterator[str]:
+        if self.timeout is not None and not self.wait:
+            yield "--timeout is for --wait"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -2,13 +2,14 @@
 
 import asyncio
 import gc
-from collections.abc import Iterable, Sequence
-from typing import Any
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, NoReturn
 
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.commands.status import fleet_reader
+from dpu_operator.commands.status import fleet_reader, wrapping
 from dpu_operator.commands.status.options import StatusOptions
+from dpu_operator.commands.status.plan import rollout
 from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, in_words, is_transition, observe
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
@@ -19,6 +20,8 @@ from dpu_shared import console
 
 PACE = 5.0
 """Seconds between two refreshes with --watch."""
+_HELD_LIMIT = 5
+_NO_DPU = "There is no DPU to show."
 _COLUMNS = ("TENANT", "DPU", "HOST", "AGENT", "OVNKUBE", "LEASE", "HOST READY", "VFS", "RELEASE", "WRONG")
 
 
@@ -32,20 +35,55 @@ def main(options: StatusOptions) -> int:
 
 
 async def _show(options: StatusOptions) -> int:
-    access = infra_access(options)
+    async with Cluster(infra_access(options)) as cluster:
+        if options.watch:
+            await _watch(cluster, options)
+        tenants = await read_tenants(cluster, options.tenant or "")
+    show_once(tenants, options)
+    return 0 if all(map(is_healthy, tenants)) else 3
+
+
+async def _watch(cluster: Cluster, options: StatusOptions) -> NoReturn:
+    if has_summary(options) and options.output == "text":
+        from dpu_operator.commands.status import screen  # noqa: PLC0415 - only a terminal needs rich
+
+        with screen.live(unwell=options.unwell, keep=True) as redraw:
+            while True:
+                tenants = await read_tenants(cluster, options.tenant or "", shows_progress=False)
+                redraw(tenants, "Watching. Press Ctrl-C to stop." if tenants else _NO_DPU)
+                await asyncio.sleep(PACE)
     table = _Table(wide=options.output == "wide")
-    async with Cluster(access) as cluster:
-        while True:
-            tenants = await read_tenants(cluster, options.tenant or "")
-            records = ((tenant, record) for tenant in tenants for record in tenant.records)
-            shown = [(tenant, record) for tenant, record in records if record.cause or not options.unwell]
-            if options.output in ("json", "yaml"):
-                _dump(_document(tenants, shown), options.output)
-            else:
-                table.update(tenants, shown)
-            if not options.watch:
-                return 0 if all(map(is_healthy, tenants)) else 3
-            await asyncio.sleep(PACE)
+    while True:
+        _print(await read_tenants(cluster, options.tenant or ""), options, table)
+        await asyncio.sleep(PACE)
+
+
+def has_summary(options: StatusOptions) -> bool:
+    """Return whether the output is for a person. Otherwise it keeps the format that scripts rely on."""
+    return options.output in ("text", "wide") and wrapping.is_terminal()
+
+
+def show_once(tenants: Sequence[TenantStatus], options: StatusOptions, *, with_troubles: bool = True) -> None:
+    """Print one observation. Without `with_troubles`, the problems of whole tenants are left to the caller."""
+    is_wide = options.output == "wide"
+    if not (tenants and has_summary(options)):
+        _print(tenants, options, _Table(wide=is_wide, with_troubles=with_troubles))
+        return
+    from dpu_operator.commands.status import screen  # noqa: PLC0415 - only a terminal needs rich
+
+    screen.show(tenants, unwell=options.unwell, with_tables=not is_wide)
+    if is_wide:
+        console.show("")
+        _print(tenants, options, _Table(wide=True, with_troubles=False))
+
+
+def _print(tenants: Sequence[TenantStatus], options: StatusOptions, table: "_Table") -> None:
+    records = ((tenant, record) for tenant in tenants for record in tenant.records)
+    shown = [(tenant, record) for tenant, record in records if record.cause or not options.unwell]
+    if options.output in ("json", "yaml"):
+        _dump(_document(tenants, shown), options.output)
+    else:
+        table.update(tenants, shown)
 
 
 def is_healthy(tenant: TenantStatus) -> bool:
@@ -55,7 +93,7 @@ def is_healthy(tenant: TenantStatus) -> bool:
     return all(record.state is State.HEALTHY or record.awaits_hand_over for record in tenant.records)
 
 
-async def read_tenants(cluster: Cluster, tenant: str = "") -> list[TenantStatus]:
+async def read_tenants(cluster: Cluster, tenant: str = "", *, shows_progress: bool = True) -> list[TenantStatus]:
     """Return all tenants with their DPUs, sorted by name. On a terminal, show what is being read meanwhile.
 
     Raises:
@@ -63,14 +101,15 @@ async def read_tenants(cluster: Cluster, tenant: str = "") -> list[TenantStatus]
     """
 
     def progress(pending: Sequence[str]) -> None:
-        console.progress(f"Reading {listed(pending)} …" if pending else "")
+        if shows_progress:
+            console.progress(f"Reading {listed(pending)} …" if pending else "")
 
-    console.progress("Reading the infra cluster …")
+    progress(["the infra cluster"])
     try:
         with user_errors(cluster.access, "list nodes and ovnkubeconfigs"):
             found = await fleet_reader.observe(cluster, tenant=tenant, progress=progress)
     finally:
-        console.progress("")
+        progress([])
     return [observe(*both) for both in found]
 
 
@@ -133,16 +172,22 @@ def _wrong(record: Health) -> str:
     return "nothing; hand-over or take-back under way" if is_transition(record.cause) else in_words(record.cause.reason)
 
 
-def _trouble_line(tenant: TenantStatus) -> str:
-    first = tenant.troubles[0]
-    reason = Reason.WAITING_FOR_HAND_OVER if first.state is State.WAITING else first.reason
-    return f"{tenant.name}: {in_words(reason)}. {first.message}"
+def _trouble_lines(tenant: TenantStatus) -> Iterator[str]:
+    """Yield the tenant's first problem, and why hosts do not start, which the table has no column for."""
+    held = [fact for fact in tenant.pending.values() if rollout.is_held(fact)]
+    for first in tenant.troubles[:1]:
+        if first.state is not State.WAITING:
+            yield f"{tenant.name}: {in_words(first.reason)}. {first.message}"
+        elif not held:
+            yield f"{tenant.name}: {in_words(Reason.WAITING_FOR_HAND_OVER)}. {first.message}"
+    yield from (f"{tenant.name}: {in_words(fact.reason)}. {fact.text}" for fact in held[:_HELD_LIMIT])
 
 
 class _Table:
     """Prints a line for each DPU, and with --watch another one whenever it changes. Columns never shrink."""
 
-    def __init__(self, *, wide: bool) -> None:
+    def __init__(self, *, wide: bool, with_troubles: bool = True) -> None:
+        self._with_troubles = with_troubles
         self._titles = (*_COLUMNS, "WHY") if wide else _COLUMNS
         self._widths = list(map(len, self._titles))
         self._warned: list[str] = []
@@ -150,13 +195,14 @@ class _Table:
 
     def update(self, tenants: Iterable[TenantStatus], shown: Iterable[tuple[TenantStatus, Health]]) -> None:
         """Print what is new: the problems of whole tenants on standard error, and then the DPUs."""
-        warned, self._warned = self._warned, [_trouble_line(tenant) for tenant in tenants if tenant.troubles]
-        console.warn(*(line for line in self._warned if line not in warned))
+        troubles = [line for tenant in tenants for line in _trouble_lines(tenant)] if self._with_troubles else []
+        console.warn(*(line for line in troubles if line not in self._warned))
+        self._warned = troubles
         rows = sorted(((_cells(*each), each[1]) for each in shown), key=lambda row: list(map(natural, row[0][:3])))
         for cells, _ in rows:
             self._widths[: len(cells)] = map(max, self._widths, map(len, cells))
         if self._before is None and not rows:
-            console.warn("There is no DPU to show.")
+            console.warn(_NO_DPU)
         elif self._before is None:
             console.show(self._line(self._titles))
         for cells, record in rows:

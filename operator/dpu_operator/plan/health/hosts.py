@@ -26,6 +26,7 @@ from dpu_operator.plan.delivery.pool_state import machine_state, quotable
 from dpu_operator.plan.maintenance.taints import describe_foreign_taint, is_tainted_by_hand
 from dpu_operator.plan.nodes.host_label import (
     FAILED_CHECKS,
+    FAILURE,
     MOVED_BY,
     POOL_LABEL,
     PROGRESS,
@@ -186,9 +187,11 @@ def failed_verification(node: Obj) -> Fact | None:
     if not checks or text_at(node, "metadata", "annotations", PROGRESS) != HostProgress.HANDING_OVER:
         return None
     message = f"Node {host} failed its verification ({quotable(checks)})."
+    if cause := text_at(node, "metadata", "annotations", FAILURE):
+        message += f" {quotable(cause)}."
     remedy = f"Run {hosts_command('hand-over', host)}, which repeats it and shows the cause."
     if mover := text_at(node, "metadata", "annotations", MOVED_BY):
-        remedy = f"Fix the cause in HostsRolledOut of {quotable(mover)}, and increase its spec.hosts.attempt."
+        remedy = f"Fix the cause, and then increase spec.hosts.attempt of {quotable(mover)}."
     return Fact(Subject.HOST, State.UNHEALTHY, message, Reason.VERIFICATION_FAILED, remedy)
 
 

@@ -6,9 +6,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from dpu_operator.commands.status.plan import rollout
 from dpu_operator.commands.status.plan.releases import releases
 from dpu_operator.commands.status.plan.trouble import Trouble, independent_troubles, troubles, unread
-from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, name_of, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.kinds import Obj
@@ -45,6 +46,12 @@ class TenantStatus:
     """The virtual functions of each DPU's host, if that depends on it."""
     settings: Mapping[str, Settings] = field(default_factory=dict)
     """The firmware settings that each DPU has reported in this boot. They are no part of its health."""
+    pending: Mapping[str, Fact] = field(default_factory=dict)
+    """By name, the hosts that `spec.hosts` has yet to move, even if they have no DPU or do not exist."""
+    config: Obj = field(default_factory=dict)
+    """The OVNKubeConfig itself."""
+    read_error: str = ""
+    """Why this command could not read the tenant cluster."""
 
     @property
     def dpus(self) -> list[Health]:
@@ -53,6 +60,8 @@ class TenantStatus:
     def causes(self, record: Health) -> list[Fact | Trouble]:
         """Return the independent reasons why a DPU does not serve its host. Those of the whole tenant come first."""
         shared = [trouble for trouble in self.troubles if not trouble.of_single_dpus]
+        if any(fact.reason in rollout.FAILURES for fact in record.facts):
+            shared = [trouble for trouble in shared if trouble.reason not in rollout.FAILURES]
         first = independent_troubles(shared) if shared and shared[0].comes_first else []
         if shared and record.state not in (State.UNHEALTHY, State.CHANGING):
             return [*(first or shared[:1])]
@@ -85,8 +94,18 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     functions = capacity.by_dpu(infra, tenant, mapping.tenant_nodes)
     reports = {name_of(node): underlay.report_of(node) for node in members}
     settings = {dpu: each.card.settings for dpu, each in reports.items() if each and each.card and each.card.settings}
+    hosts = rollout.Rollout(infra, tenant, health)
     return TenantStatus(
-        infra.owner, (*unread(infra), *troubles(infra)), health, releases(infra), nodes, functions, settings
+        infra.owner,
+        troubles=(*unread(infra), *troubles(infra)),
+        records=tuple(map(hosts.add_fact, health)),
+        releases=releases(infra),
+        nodes=nodes,
+        functions=functions,
+        settings=settings,
+        pending=hosts.pending,
+        config=infra.config,
+        read_error="" if tenant.link.state is LinkState.UP else tenant.link.message,
     )
 
 

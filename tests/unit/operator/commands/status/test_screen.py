@@ -1,0 +1,81 @@
+"""`status` and `explain` on a terminal."""
+
+import pytest
+
+from dpu_operator.commands.status import explain, status, wrapping
+from dpu_operator.commands.status.plan import overview
+from dpu_operator.model.kinds import NODE
+from dpu_operator.model.objects import Ref
+from tests.unit.operator.commands.status.situations import HOST, SPACE, Site
+from tests.unit.operator.commands.status.test_status import run_status
+from tests.unit.operator.plan.partial.simulation import merged
+
+
+@pytest.fixture
+def site(monkeypatch):
+    monkeypatch.setattr(wrapping, "is_terminal", lambda: True)
+    monkeypatch.setenv("COLUMNS", "80")
+    for name in ("FORCE_COLOR", "TTY_COMPATIBLE"):
+        monkeypatch.delenv(name, raising=False)
+    return Site(monkeypatch)
+
+
+async def screen(capsys, **given):
+    _, out, err = await run_status(capsys, tenant=SPACE, **given)
+    assert err == ""
+    return [line.rstrip() for line in out.splitlines()]
+
+
+async def test_summary_comes_before_a_narrow_table(site, capsys):
+    site.cordon()
+    assert await screen(capsys) == [
+        "tenant-1/cluster: Action required",
+        "  DPUs:     3 of 3 configured",
+        "  Hosts:    2 of 3 served by a DPU",
+        "  Rollout:  0 of 1 in spec.hosts done",
+        "  Tenant:   OpenShift 4.20.3",
+        "",
+        "  - dpu-host-1 is cordoned. If no work on it is in progress, run",
+        "    `kubectl uncordon dpu-host-1` in the tenant.",
+        "",
+        "DPU              HOST         AGENT   STATUS",
+        "tenant-1-dpu-0   dpu-host-0   Ready   Serving",
+        "tenant-1-dpu-1   dpu-host-1   Ready   Host is cordoned",
+        "tenant-1-dpu-2   dpu-host-2   Ready   Serving",
+    ]
+
+
+async def test_wide_has_the_other_columns(site, capsys):
+    lines = await screen(capsys, output="wide")
+    assert lines[0] == "tenant-1/cluster: Ready"
+    assert {"LEASE", "VFS", "RELEASE", "WHY"} < set(lines[-4].split())
+
+
+async def test_json_has_no_summary(site, capsys):
+    assert (await screen(capsys, output="json"))[0] == "{"
+
+
+async def test_long_names_and_messages_fit(site, capsys):
+    node = site.infra.objects[Ref(NODE, None, f"{SPACE}-dpu-0")]
+    site.infra.put(merged(node, {"metadata": {"name": "bluefield-3.rack-17.row-4.infra.datacenter.example.com"}}))
+    site.agent("Degraded", "A long message. " * 20)
+    lines = explain.fitted_text(*explain.find(await status.read_tenants(site.infra, SPACE), HOST), 80)
+    assert max(map(len, [*lines, *await screen(capsys)])) <= 80
+
+
+async def test_cluster_text_stays_text(site, capsys):
+    site.agent("Degraded", "[red]x[/nothing] :smile: \x1b[2J")
+    lines = await screen(capsys)
+    assert "[red]x[/nothing] :smile:" in " ".join(lines)
+    assert all(line.isprintable() for line in lines)
+
+
+async def test_large_fleet_shows_its_worst_dpus(site, capsys, monkeypatch):
+    monkeypatch.setattr(overview, "ROW_LIMIT", 1)
+    site.agent("Degraded", "No cable.")
+    row, note = (await screen(capsys))[-2:]
+    assert (row.split()[1], note) == (HOST, "2 more are not shown. -o wide lists all.")
+
+
+def test_command_is_never_broken():
+    assert wrapping.wrap("Run `kubectl get nodes`, or not.", 10) == ["Run", "`kubectl get nodes`,", "or not."]
