@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from dpu_operator import __version__
 from dpu_operator.commands.add_tenant import arguments as add_tenant
 from dpu_operator.commands.check import arguments as check
+from dpu_operator.commands.common import global_options
+from dpu_operator.commands.common.arguments import add_command
 from dpu_operator.commands.delete_all import arguments as delete_all
 from dpu_operator.commands.gather import arguments as gather
 from dpu_operator.commands.hosts import arguments as hosts
@@ -20,6 +22,7 @@ from dpu_shared import completion, console
 from dpu_shared.errors import UserError
 from dpu_shared.help_text import HelpFormatter
 
+_VERSION = f"dpu-operator {__version__}"
 _DESCRIPTION = """\
 Joins NVIDIA BlueField-2 and -3 DPUs to the OVN-Kubernetes network of their hosts. The DPUs are nodes of the infra
 cluster, and their hosts are nodes of a tenant cluster. One OVNKubeConfig in the infra cluster describes each tenant.
@@ -28,16 +31,23 @@ commands by task:
   setup        check, add-tenant (or tenant-rbac), hosts manifests
   daily use    status, explain, hosts list, hosts preview
   repairs      verify, gather, hosts take-back, hosts hand-over
-  other        render, run, delete-all, completion
+  other        render, run, delete-all, completion, version
 """
 _EPILOG = """\
-Run `dpu-operator COMMAND --help` for the options of a command.
+Run `dpu-operator COMMAND --help` for the options of a command. Those that select a cluster or a tenant may also come
+before the command: -n, -A, --kubeconfig, --context, --tenant-kubeconfig and --tenant-context.
+
+environment:
+  KUBECONFIG             the infra cluster's kubeconfig
+  DPU_TENANT_KUBECONFIG  the default of --tenant-kubeconfig
+  DPU_TENANT_CONTEXT     the default of --tenant-context
 
 examples:
   dpu-operator render                                    try it without a cluster, on the built-in example
   dpu-operator check -f config.yaml                      check the prerequisites in both clusters
   dpu-operator add-tenant -f FILE --tenant-context NAME  set up a tenant in both clusters
   dpu-operator status                                    show the health of every DPU and host
+  dpu-operator status --wait                             follow a change until it is done, or needs you
   dpu-operator explain dpu-host-1                        find out why a host has no network
   dpu-operator verify HOST --tenant-context NAME         test the network of a host with real traffic
   dpu-operator gather                                    collect data for a support case
@@ -47,7 +57,7 @@ exit codes:
   1    error
   2    invalid command line (unlike dpu-agent, where 2 means that changes are needed)
   3    the command ran, but found a problem, such as a missing prerequisite or an unhealthy DPU
-  4    --timeout expired (hosts hand-over and take-back)
+  4    --timeout expired (status --wait, hosts hand-over and take-back)
   130  interrupted by Ctrl-C
 """
 
@@ -70,6 +80,7 @@ def _command(argv: Sequence[str] | None) -> int:
 
 
 def _parse(argv: Sequence[str]) -> argparse.Namespace:
+    argv = global_options.move_behind_command(argv)
     hidden = completion.NAMES_COMMAND in argv[:1]
     return _parser(host_flags=superseded_flags.is_used(argv), hidden=hidden).parse_args(argv)
 
@@ -81,16 +92,29 @@ def _parser(*, host_flags: bool = False, hidden: bool = False) -> argparse.Argum
         epilog=_EPILOG,
         formatter_class=HelpFormatter,
     )
-    parser.add_argument("--version", action="version", version=f"dpu-operator {__version__}")
+    parser.add_argument("--version", action="version", version=_VERSION)
     parser.add_argument("--debug", action="store_true", help="show a traceback with an error")
     commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
     of_hosts = superseded_flags if host_flags else hosts
     for command in (check, add_tenant, tenant_rbac, of_hosts, status, verify, gather, render, run, delete_all):
         command.add(commands)
     completion.add(commands, parser)
+    version = add_command(
+        commands,
+        "version",
+        summary="print the version of this command",
+        description="Print the version of this command. It does not contact a cluster.",
+        epilog="examples:\n  dpu-operator version\n",
+    )
+    version.set_defaults(action=_print_version)
     if hidden:
         status.add_names(commands)
     return parser
+
+
+def _print_version(_: argparse.Namespace) -> int:
+    console.show(_VERSION)
+    return 0
 
 
 if __name__ == "__main__":

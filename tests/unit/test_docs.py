@@ -189,6 +189,7 @@ def test_every_dpu_operator_command_that_is_shown_parses():
             "hosts",
             "delete-all",
             "completion",
+            "version",
         )
     }
     for arguments in shown:

@@ -372,6 +372,7 @@ def test_every_command_has_help_with_valid_examples(capsys):
         "hosts",
         "delete-all",
         "completion",
+        "version",
     }
     for verb in parsers():
         _, out, _ = run(capsys, *verb.split(), "--help")
