@@ -1,7 +1,8 @@
 """The typed options of `dpu-operator check`."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from typing import Self
 
 from dpu_operator.commands.common.options import InfraOptions, TenantOptions
 
@@ -14,6 +15,10 @@ class CheckOptions(InfraOptions, TenantOptions):
     tenant_namespace: str
     upgrade_to: str | None
     output: str
+
+    def with_environment(self, environment: Mapping[str, str]) -> Self:
+        """The variables name the administrator's kubeconfig, which is not the one to test without -f."""
+        return TenantOptions.with_environment(self, environment) if self.filename else self
 
     def conflicts(self) -> Iterator[str]:
         if not (self.filename or self.tenant_kubeconfig):

@@ -72,3 +72,9 @@ def test_missing_sriov_operator_is_reported(new, admin):
 )
 def test_option_that_would_be_ignored_is_rejected(capsys, arguments):
     assert run(capsys, "check", *arguments)[0] == 2
+
+
+def test_variable_names_the_administrators_kubeconfig_only_with_a_file(new, admin, monkeypatch, capsys):
+    monkeypatch.setenv("DPU_TENANT_KUBECONFIG", admin.partition("=")[2])
+    assert new.check()[1]["release"]["state"] == "ok"
+    assert run(capsys, "check")[0] == 2
