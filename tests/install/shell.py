@@ -4,7 +4,7 @@ import os
 import shlex
 import stat
 import subprocess
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -70,6 +70,21 @@ class Shell:
     def record_push(self, operator="sha256:" + "a9" * 32, agent="sha256:" + "a9" * 32):
         """Write the files that `make push` leaves for images with these digests."""
         push.write_files(self.folder, self._environment()["REGISTRY"], {OPERATOR: operator, AGENT: agent})
+
+    def on_terminal(self, command):
+        """Run a command on a terminal of 80 columns. It must succeed. Return all that it has written there."""
+        screen, terminal = os.openpty()
+        env = self._environment() | {"TERM": "xterm", "COLUMNS": "80", "LINES": "40"}
+        written = b""
+        argv = ["bash", "-c", command]
+        with subprocess.Popen(argv, cwd=self.folder, env=env, stdout=terminal, stderr=terminal) as ran:
+            os.close(terminal)
+            with suppress(OSError):  # the command has exited
+                while chunk := os.read(screen, 4096):
+                    written += chunk
+            os.close(screen)
+        assert ran.returncode == 0, f"{command}\n{written.decode()[-3000:]}"
+        return written.decode()
 
     def watch(self, command, *, until):
         """Run a command that does not end on a terminal, and return what it has shown when `until` appears."""

@@ -1,36 +1,45 @@
 """Run docs/tutorial.md as printed, in the lab of `test_docs.py`, and compare what each command prints with the page.
 
-"Before you begin" is not run here. `test_package.py` installs the command and tests/images builds the images; the
-firmware needs a card.
+Step 1 is not run here: `test_package.py` installs the command, and tests/images builds the images. The firmware needs a
+card.
 """
 
+import json
 import re
 import shutil
+from contextlib import contextmanager
 from types import SimpleNamespace
 
 import pytest
+import yaml
 
 from tests.cluster.test_spec_hosts import simulated_probes
 from tests.install.cold_cards import agents_on_cold_cards
 from tests.install.test_docs import reader, stage
-from tests.unit.docpages import blocks, page, without
+from tests.unit.docpages import blocks, page, section
 from tools.lab import machines, system_pods
 from tools.lab.cluster import mco_rules
-from tools.lab.cluster.client import annotations_of, name_of
+from tools.lab.cluster.client import annotations_of, is_ready, name_of
 from tools.lab.hosts import sriov_operator, workers
+from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs.waiting import eventually
 
 __all__ = ["reader", "stage"]
 
 END = "--- end of a block ---"
+ERASE_LINE = "\x1b[2K"
+BOTH_CLUSTERS = "export KUBECONFIG="
 
 
 def steps(part):
     """Return each block of commands, with the output that the page shows after it."""
     found = []
     for language, text in blocks(part):
-        found.append((found.pop()[0], text) if language == "text" else (text, ""))
+        if language == "sh":
+            found.append((text, ""))
+        elif language == "text":
+            found.append((found.pop()[0], text))
     return found
 
 
@@ -73,14 +82,66 @@ def join(stage, hosts):
     system_pods.start_dns_pods(tenant)
     stage.wait(lambda: system_pods.are_scheduled(tenant), "the tenant's own pods to have nodes")
     tenant.patch("v1/Node", "worker-1", {"spec": {"unschedulable": None}})
+    stage.wait(lambda: all(is_ready(tenant.get("v1/Node", host)) for host in HOSTS), "the hosts to be Ready")
 
 
-def follow(shell, text):
-    """Run the commands of a part of the page, and compare their output with it."""
-    script = "exec 2>&1\n" + f"echo '{END}'\n".join(commands for commands, _ in steps(text))
+@contextmanager
+def hand_overs_paused(stage):
+    """`join` puts pods on the hosts by hand, and must not do that to one that has just been drained."""
+
+    def is_observed():
+        resource = stage.resource()
+        return resource["status"]["observedGeneration"] == resource["metadata"]["generation"]
+
+    admin = stage.lab.infra.admin
+    admin.patch(CONFIG, "cluster", {"spec": {"hosts": {"paused": True}}}, "tenant-1")
+    stage.wait(is_observed, "the operator to see the pause")
+    yield
+    admin.patch(CONFIG, "cluster", {"spec": {"hosts": {"paused": None}}}, "tenant-1")
+
+
+def follow(shell, part):
+    """Run the commands of some steps, and compare their output with the page."""
+    script = "exec 2>&1\n" + f"echo '{END}'\n".join(commands for commands, _ in part)
     outputs = shell.run(script, interactive=True).split(END)
-    for (commands, shown), printed in zip(steps(text), outputs, strict=True):
+    for (commands, shown), printed in zip(part, outputs, strict=True):
         assert matches(shown, printed), f"{commands}\nprints:{printed}"
+
+
+def follow_on_a_terminal(shell, command, shown):
+    """Compare what a command leaves on the screen."""
+    written = shell.on_terminal(command)
+    screen = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", written.rpartition(ERASE_LINE)[2])
+    assert matches(shown, screen), f"{command}\nshows:{screen}"
+
+
+def between(text, first, last):
+    return steps(text[text.index(f"## {first}") : text.index(f"## {last}")])
+
+
+def keep_variables(shell, text):
+    """Let the page's variables outlive their part, as they do in the reader's one session."""
+    (export,) = [commands for commands, _ in steps(text) if commands.startswith(BOTH_CLUSTERS)]
+    assignments = export.replace("$PWD", str(shell.folder)).split()[1:]
+    shell.variables |= dict(each.split("=") for each in assignments)
+
+
+def assert_ready_for_add_tenant(shell):
+    """The page promises that `check` works here. It exits with 0 although the hosts have not joined."""
+    checks = json.loads(shell.run("dpu-operator check -f tenant-1.yaml -o json"))["checks"]
+    states = {each["name"]: each["state"] for each in checks}
+    assert {states[name] for name in ("DPUs", "DPU taint", "DPU pods", "release", "hand-over", "features")} == {"ok"}
+    assert states["hosts"] == "unknown"
+
+
+def assert_nothing_is_left_to_do(shell):
+    """The API server's defaults are no difference, and kubectl can still apply the printed consent."""
+    pairs = " ".join(f"dpu-{index}={host}" for index, host in enumerate(HOSTS))
+    assert "need no change" in shell.run(f"dpu-operator init {pairs}")
+    again = json.loads(shell.run("dpu-operator add-tenant -f tenant-1.yaml --grant-consent --dry-run -o json"))
+    assert again["changes"]["tenant"] == []
+    apply = "kubectl --kubeconfig tenant-admin.kubeconfig apply --server-side --dry-run=server -f -"
+    shell.run(f"dpu-operator hosts manifests -f tenant-1.yaml | {apply}")
 
 
 @pytest.mark.parametrize(
@@ -95,15 +156,26 @@ def test_tutorial_prints_what_it_shows(stage, reader):
     shell, tenant = reader.shell, stage.lab.tenant.admin
     shutil.copy(stage.lab.infra.direct_kubeconfig, shell.folder / "infra-admin.kubeconfig")
     tenant.delete("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")  # a new tenant has none
-    tenant.apply(sriov_operator.settings())
-    for_dpus, for_hosts = without(page("tutorial.md"), "## Before you begin").split("## Step 5: Add the hosts")
+    tenant.apply(sriov_operator.settings(featureGates={"metricsExporter": True}))
+    text = page("tutorial.md")
     hosts = [tenant.get("v1/Node", host) for host in HOSTS]
 
     with agents_on_cold_cards(stage.lab, shell.folder), simulated_probes(SimpleNamespace(tenant=tenant), [""]):
         for host in HOSTS:
             tenant.delete("v1/Node", host)
-        follow(shell, for_dpus)
-        join(stage, hosts)
-        follow(shell, for_hosts)
+        follow(shell, between(text, "Step 2", "Step 4"))
+        keep_variables(shell, text)
+        assert_ready_for_add_tenant(shell)
+        add_tenant, (watch, awaited_line), wait = between(text, "Step 4", "Step 6")
+        follow(shell, [add_tenant])
+        shell.watch(watch, until=awaited_line.strip())
+        assert_nothing_is_left_to_do(shell)
+        with hand_overs_paused(stage):
+            join(stage, hosts)
+        follow_on_a_terminal(shell, *wait)
+        follow(shell, between(text, "Step 6", "Clean up"))
+        assert {pod["spec"]["nodeName"] for pod in tenant.list("v1/Pod", "demo")} & set(HOSTS)
+        follow(shell, steps(section(text, "## Clean up")))
 
-    assert {pod["spec"]["nodeName"] for pod in tenant.list("v1/Pod", "demo")} & set(HOSTS)
+    assert yaml.safe_load((shell.folder / "tenant-1.yaml").read_text()) == yaml.safe_load(dict(blocks(text))["yaml"])
+    assert tenant.get(sriov_operator.CONFIG, "default", workers.SRIOV)["spec"]["featureGates"]["metricsExporter"]

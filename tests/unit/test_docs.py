@@ -221,8 +221,16 @@ def test_every_dpu_agent_command_that_is_shown_parses():
 
 
 def test_tutorial_builds_the_images_as_the_tested_page_does():
-    (build,) = blocks(section(page("tutorial.md"), "### Build the images"))
+    _, build = blocks(section(page("tutorial.md"), "## Step 1: Install the command, and build the images"))
     assert build in blocks(page("install.md"))
+
+
+def test_tutorial_takes_as_many_commands_as_it_promises():
+    text = page("tutorial.md")
+    steps = blocks(text[text.index("## Step 1") : text.index("## If a step does not finish")])
+    script = "".join(commands for language, commands in steps if language == "sh")
+    assert len(re.sub(r"(?s)<<EOF.*?\nEOF", "", script).splitlines()) == 11
+    assert "takes eleven commands" in text
 
 
 # -- the API --------------------------------------------------------------------------------------------------------

@@ -4,6 +4,8 @@ import pytest
 
 from dpu_operator import cli
 from dpu_operator.hosts.plan.virtual_functions import build_patch
+from dpu_operator.plan.delivery.pool_state import of_role
+from dpu_operator.plan.diff import differences
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from tests import libyaml as yaml
 from tests.unit.docpages import ROOT, blocks, page
@@ -24,11 +26,23 @@ def test_resource_renders(path, capsys):
     assert "kind: DaemonSet" in capsys.readouterr().out
 
 
-def test_readme_and_tutorial_show_the_examples():
-    pool, *resource = [text.split("EOF\n")[1] for _, text in blocks(page("tutorial.md")) if "<<EOF" in text]
-    assert yamlfiles.everything(EXAMPLES / "pool.yaml") == [yaml.safe_load(pool)]
-    for shown in ("".join(resource), dict(blocks((ROOT / "README.md").read_text()))["yaml"]):
-        assert yamlfiles.everything(EXAMPLES / "tenant.yaml") == [yaml.safe_load(shown)]
+def test_readme_shows_the_example():
+    shown = dict(blocks((ROOT / "README.md").read_text()))["yaml"]
+    assert yamlfiles.everything(EXAMPLES / "tenant.yaml") == [yaml.safe_load(shown)]
+
+
+def test_pool_is_the_one_that_init_creates():
+    assert yamlfiles.everything(EXAMPLES / "pool.yaml") == [of_role("dpu")]
+
+
+def test_tutorials_pod_needs_no_further_setting():
+    (command,) = [text for _, text in blocks(page("tutorial.md")) if "<<EOF" in text]
+    _, deployment = yaml.safe_load_all(command.split("EOF\n")[1])
+    template = deployment["spec"]["template"]
+    plain = deployment | {"spec": {"template": {"spec": {"containers": [{"name": "hello"}]}}}}
+    wanted = build_patch(plain, (DPU_HOST_LABEL, ""))["spec"]["template"]
+    del wanted["spec"]["containers"][0]["resources"]["requests"]  # they default to the limits
+    assert list(differences(wanted, template)) == []
 
 
 def test_workload_has_what_the_command_would_add():
