@@ -107,7 +107,7 @@ def publish_base(publisher):
     publisher.run(f"""buildah manifest create bases
         trap 'buildah manifest rm bases' EXIT
         for member in {" ".join(members)}; do buildah manifest add bases containers-storage:$member; done
-        buildah manifest push --all bases docker://$BASE_IMAGE""")
+        buildah manifest push --all --tls-verify=false bases docker://$BASE_IMAGE""")
 
 
 def first(heading):
@@ -172,15 +172,16 @@ def test_values_name_an_image_for_each_architecture(publisher, tmp_path, member,
     )
     pulled = contents.read(archive)
     assert pulled.config["architecture"] == architecture
-    # The standard library comes from the base image, and the other modules from the builder.
-    modules = (re.search(r"\.cpython-\d+-(\w+)-linux-gnu\.so$", path) for path in pulled.files)
-    assert {module[1] for module in modules if module} == {machine}
+    assert pulled.machines() == {machine}
 
 
 def test_base_for_one_architecture_is_rejected(publisher):
     values = (publisher.clone / "dist/values.yaml").read_text()
-    with archives.store().building(), pytest.raises(AssertionError, match="Set BASE_IMAGE to a manifest list"):
-        publisher.run(f"make push TAG=v2 BASE_IMAGE={archives.BASES['BASE_IMAGE']}")
+    base = f"{publisher.registry.host}/single-base:v1"
+    with archives.store().building():
+        publisher.run(f"buildah push {archives.BASES['BASE_IMAGE']} docker://{base}")
+        with pytest.raises(AssertionError, match="Set BASE_IMAGE to a manifest list"):
+            publisher.run(f"make push TAG=v2 BASE_IMAGE={base}")
     assert (publisher.clone / "dist/values.yaml").read_text() == values
 
 

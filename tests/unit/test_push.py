@@ -1,10 +1,13 @@
 """`make push` without a build: its arguments and its files. tests/images/test_published.py runs all of it."""
 
+import tarfile
+
 import pytest
 import yaml
 
-from tools.images import push
+from tools.images import contents, push
 from tools.images.recipe import AGENT, OPERATOR
+from tools.programs.errors import LabError
 
 
 @pytest.mark.parametrize(
@@ -32,3 +35,17 @@ def test_values_name_both_images_by_digest(tmp_path):
         }
     }
     assert (tmp_path / "dpu-agent.digest").read_text() == "sha256:bb"
+
+
+def image_with(base, packages):
+    paths = (
+        f"usr/lib64/python3.12/lib-dynload/_ssl.cpython-312-{base}-linux-gnu.so",
+        f"opt/app/lib/python3.12/site-packages/yaml/_yaml.cpython-312-{packages}-linux-gnu.so",
+    )
+    return contents.Image({"architecture": "arm64"}, {path: tarfile.TarInfo(path) for path in paths}, 0)
+
+
+def test_base_of_another_architecture_is_rejected():
+    push.check_architecture(image_with("aarch64", "aarch64"), "arm64")
+    with pytest.raises(LabError, match="The image for arm64 has code for x86_64"):
+        push.check_architecture(image_with("x86_64", "aarch64"), "arm64")

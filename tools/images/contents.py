@@ -1,6 +1,7 @@
 """Read an image's contents from its OCI archive. Nothing is run or mounted, so any architecture works."""
 
 import json
+import re
 import tarfile
 from collections import Counter
 from dataclasses import dataclass
@@ -9,6 +10,7 @@ from typing import Any
 
 _SITE = "/site-packages/"
 _OURS = "dpu_"
+_NATIVE_MODULE = re.compile(r"\.cpython-\w+-(\w+)-linux-\w+\.so$")
 
 
 @dataclass(frozen=True)
@@ -33,6 +35,10 @@ class Image:
     def size(self) -> int:
         """Return the total size of all files in bytes."""
         return sum(file.size for file in self.files.values())
+
+    def machines(self) -> set[str]:
+        """Return the machines, such as `aarch64`, of the compiled modules in Python's own library and in packages."""
+        return {found[1] for path in self.files if (found := _NATIVE_MODULE.search(path))}
 
     def parts(self) -> tuple[int, Counter[str], int]:
         """Return the size in bytes of the base image, of each Python package, and of this project's code."""

@@ -10,12 +10,13 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from tools.images import local, recipe
+from tools.images import contents, local, recipe
 from tools.images.recipe import AGENT, OPERATOR, Recipe
 from tools.programs import artifacts
 from tools.programs.errors import LabError
 
-ARCHITECTURES = ("amd64", "arm64")
+ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
+"""Each architecture's name in images, and in Linux."""
 VALUES = Path("dist/values.yaml")
 _REGISTRY = re.compile(r"[a-z0-9][a-z0-9.-]*(:\d+)?(/[a-z0-9][a-z0-9._-]*)*")
 _TAG = re.compile(r"\w[\w.-]{0,100}", re.ASCII)
@@ -77,17 +78,27 @@ def _publish(image: Recipe, name: str) -> str:
 def _build(image: Recipe, name: str, architecture: str) -> str:
     member = f"{name}-{architecture}"
     built = local.build(image, member, f"linux/{architecture}", sbom_name=f"{image.program}.{architecture}")
-    # If the base image lacks the platform, buildah only warns, and uses the one that it has.
-    if built.config["architecture"] != architecture:
-        raise LabError(
-            f"The image for {architecture} was built on a base for {built.config['architecture']}.",
-            f"Set BASE_IMAGE to a manifest list that has {' and '.join(ARCHITECTURES)}.",
-        )
+    check_architecture(built, architecture)
     return member
 
 
+def check_architecture(built: contents.Image, architecture: str) -> None:
+    """Reject an image that could not run on this architecture.
+
+    If the base image lacks a platform, buildah uses the one that it has, and still labels the result as requested.
+    """
+    if foreign := built.machines() - {ARCHITECTURES[architecture]}:
+        raise LabError(
+            f"The image for {architecture} has code for {', '.join(sorted(foreign))}.",
+            f"Set BASE_IMAGE to a manifest list that has {' and '.join(ARCHITECTURES)}.",
+        )
+
+
 def _push_list(name: str, members: list[str]) -> str:
-    manifest = (recipe.tool(), "manifest")
+    # Unlike its other commands, `manifest push` of Debian 12's buildah ignores this variable.
+    settings = os.environ.get("CONTAINERS_REGISTRIES_CONF")
+    options = [f"--registries-conf={settings}"] if settings else []
+    manifest = (recipe.tool(), *options, "manifest")
     # A list of its own for each run: an existing one would keep the images of earlier builds.
     temporary = f"localhost/dpu-push-{os.urandom(6).hex()}"
     artifacts.step("creating the manifest list", [*manifest, "create", temporary])
