@@ -37,6 +37,8 @@ examples:
   dpu-agent apply --stage early             at boot: eswitches and udev rules only
   dpu-agent apply --retry-for 0             do not wait for a busy eswitch or a missing bridge
 
+On a DPU without a configuration, --dry-run assumes the defaults. Without --dry-run, nothing is changed there.
+
 exit codes:
   0  the DPU is fully configured; with --dry-run: nothing to do
   1  an error, an invalid command line, a failed or blocked step, or a problem that the agent cannot fix
@@ -168,6 +170,10 @@ def _run(commands: "argparse._SubParsersAction[_Parser]") -> None:
     _root(run)
     _address(run, "listen")
     run.add_argument("--log-format", choices=("text", "json"), default="text", help="the log format; default: text")
+    run.add_argument(
+        "--kubelet-kubeconfig", metavar="PATH", type=_absolute_path,
+        help="the kubelet's kubeconfig on the machine; default: that of OpenShift, kubeadm, k3s or RKE2",
+    )  # fmt: skip
     run.set_defaults(action=_do_run)
 
 
@@ -240,6 +246,12 @@ def _address(command: argparse.ArgumentParser, what: str) -> None:
         help=f"{what} on this loopback address; default: {address.HOST}:{address.PORT}",
     )  # fmt: skip
     command.add_argument("--socket", metavar="PATH", default="", help=f"{what} on a Unix socket instead")
+
+
+def _absolute_path(text: str) -> str:
+    if not text.startswith("/"):
+        raise argparse.ArgumentTypeError(f"{text!r} is not an absolute path")
+    return text
 
 
 def _seconds(text: str) -> float:

@@ -93,6 +93,9 @@ spec:
       - path: tenantNamespace
         displayName: Namespace of OVN-Kubernetes in the tenant
         x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:text", "urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: kubeletKubeConfig
+        displayName: Kubeconfig of the DPUs' kubelet
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:text", "urn:alm:descriptor:com.tectonic.ui:advanced"]
       - path: hostConfig.bridge
         displayName: Bridge
         x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:text", "urn:alm:descriptor:com.tectonic.ui:advanced"]

@@ -43,6 +43,10 @@ SPACE_NAME = (
     "tenantNamespace must be the name of a namespace: write lower-case letters, digits and '-' only, "
     "or leave the field out for openshift-ovn-kubernetes."
 )
+KUBELET = (
+    "kubeletKubeConfig must be an absolute path: write letters, digits, '.', '_', '-' and '/' only, "
+    "as in /data/kubelet.conf."
+)
 BRIDGE = (
     "bridge must be the name of an OVS bridge: write letters, digits, '.', '_' and '-' only, "
     "or leave the field out for br-ex."
@@ -73,6 +77,9 @@ REFUSED = {
     "an empty tenant namespace": ({"tenantNamespace": ""}, SPACE_NAME),
     "a tenant namespace with a dot": ({"tenantNamespace": "a.b"}, SPACE_NAME),
     "a long tenant namespace": ({"tenantNamespace": "n" * 64}, "may not be more than 63"),
+    "a relative kubelet kubeconfig": ({"kubeletKubeConfig": "kubelet.conf"}, KUBELET),
+    "a kubelet kubeconfig with a variable": ({"kubeletKubeConfig": "/$(HOME)/kubelet.conf"}, KUBELET),
+    "a long kubelet kubeconfig": ({"kubeletKubeConfig": "/" + "a" * 255}, "may not be more than 255"),
     "an empty bridge": ({"hostConfig": {"bridge": ""}}, BRIDGE),
     "a bridge with a space": ({"hostConfig": {"bridge": "br ex"}}, BRIDGE),
     "a bridge that starts with a dash": ({"hostConfig": {"bridge": "-f"}}, BRIDGE),
@@ -94,6 +101,7 @@ ACCEPTED = {
     "a minimal spec": {},
     "a pool with dots": {"poolName": "dpu.rack-1"},
     "a second kubeconfig": {"nodeKubeConfigFile": "node.kubeconfig"},
+    "a kubelet kubeconfig": {"kubeletKubeConfig": "/data/k3s/agent/kubelet.kubeconfig"},
     "an image by tag": {"ovnKubeImage": "quay.io/ovn/ovnkube:v4.20"},
     "an image by digest": {"ovnKubeImage": "registry.example.com:5000/a/b__c@sha256:" + "0a" * 32},
     "an image by tag and digest": {"ovnKubeImage": "localhost/ovnkube:dev@sha256:" + "0a" * 32},

@@ -37,7 +37,7 @@ def main(arguments: argparse.Namespace) -> int:
 
     tenant = TenantApiWatch(root)
     tenant.start()
-    reporter = NodeReporter(root, tenant=tenant)
+    reporter = NodeReporter(root, kubeconfig=arguments.kubelet_kubeconfig or "", tenant=tenant)
     reconciler = DpuReconciler(
         root=root,
         machine=machine,

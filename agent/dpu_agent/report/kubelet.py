@@ -16,8 +16,13 @@ from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import Mapping, current_context, read_document, text_of
 from dpu_shared.tls import client_context, load_pair
 
-KUBECONFIGS = ("/var/lib/kubelet/kubeconfig", "/etc/kubernetes/kubelet.conf")
-"""The kubelet's `--kubeconfig` on OpenShift and on kubeadm. The kubelet writes it after joining the cluster."""
+KUBECONFIGS = (
+    "/var/lib/kubelet/kubeconfig",
+    "/etc/kubernetes/kubelet.conf",
+    "/var/lib/rancher/k3s/agent/kubelet.kubeconfig",
+    "/var/lib/rancher/rke2/agent/kubelet.kubeconfig",
+)
+"""The kubelet's `--kubeconfig` on OpenShift, kubeadm, k3s and RKE2. It exists once the node has joined its cluster."""
 SIZE_LIMIT = 1024 * 1024
 """Maximum size in bytes of any file read here."""
 _NODE_USER = re.compile(r"system:node:([a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?)")
@@ -82,7 +87,13 @@ def _credentials(files: "_Files", raw: bytes) -> Credentials:
 
 
 def _default_kubeconfig(root: Path) -> str:
-    return next((path for path in KUBECONFIGS if _exists(root, path)), KUBECONFIGS[0])
+    for path in KUBECONFIGS:
+        if _exists(root, path):
+            return path
+    raise KubeletError(
+        f"The kubelet's kubeconfig does not exist yet ({KUBECONFIGS[0]}).",
+        f"Set spec.kubeletKubeConfig if its path is not that of OpenShift, kubeadm, k3s or RKE2. {_SEE_KUBELET}",
+    )
 
 
 def _exists(root: Path, path: str) -> bool:

@@ -90,6 +90,7 @@ def test_invalid_observation_prints_error_and_hint(tmp_path, capsys, content):
         [], ["fly"], ["plan"], ["apply", "--stage", "never"], ["apply", "--retry-for", "-1"],
         ["apply", "--retry-for", "x"],
         ["apply", "--retry-for", "nan"], ["status", "--nothing"], ["observe", "-o", "yaml"],
+        ["run", "--kubelet-kubeconfig", "kubelet.conf"],
     ],
 )  # fmt: skip
 def test_usage_error_does_not_exit_with_2(capsys, arguments):

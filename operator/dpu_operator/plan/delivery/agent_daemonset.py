@@ -46,6 +46,8 @@ def daemon_set(infra: InfraCluster, *, host_config: host.HostConfig, agent_image
     pod["serviceAccountName"] = SERVICE_ACCOUNT_NAME
     (container,) = pod["containers"]
     container["image"] = checked_image(agent_image)
+    if kubeconfig := infra.spec.get("kubeletKubeConfig"):
+        container["args"] = [*container["args"], f"--kubelet-kubeconfig={kubeconfig}"]
     (variable,) = container["env"]
     variable |= {"name": host.VARIABLE, "value": host_config.to_json()}
     return with_update_strategy(stamp(made), _ours(infra), infra)

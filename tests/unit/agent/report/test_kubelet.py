@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import json
 import os
 import re
 import ssl
@@ -53,6 +54,42 @@ def test_finds_kubeadm_kubeconfig(files):
     place.parent.mkdir(parents=True)
     files.kubeconfig.rename(place)
     assert kubelet.read(files.root).node == "dpu-1"
+
+
+def join_like_k3s(root, folder):
+    """Write the files as k3s and RKE2 do (k3s, pkg/daemons/control/deps/deps.go, `KubeConfig`).
+
+    The user's name is not the Node's, the certificate is followed by its CA, and the server is a local load balancer.
+    """
+    place = root / folder.lstrip("/")
+    place.mkdir(parents=True)
+    (place / "server-ca.crt").write_text(AUTHORITY.cert)
+    (place / "client-kubelet.crt").write_text(NODE.cert + AUTHORITY.cert)
+    (place / "client-kubelet.key").write_text(NODE.key)
+    cluster = {"server": "https://127.0.0.1:6444", "certificate-authority": f"{folder}/server-ca.crt"}
+    user = {"client-certificate": f"{folder}/client-kubelet.crt", "client-key": f"{folder}/client-kubelet.key"}
+    document = {
+        "current-context": "Default",
+        "contexts": [{"name": "Default", "context": {"cluster": "local", "user": "user"}}],
+        "clusters": [{"name": "local", "cluster": cluster}],
+        "users": [{"name": "user", "user": user}],
+    }
+    (place / "kubelet.kubeconfig").write_text(json.dumps(document))
+
+
+@pytest.mark.parametrize("distribution", ["k3s", "rke2"])
+def test_finds_kubeconfig_of_k3s_and_rke2(tmp_path, distribution):
+    join_like_k3s(tmp_path, f"/var/lib/rancher/{distribution}/agent")
+    found = kubelet.read(tmp_path)
+    assert (found.node, found.server.host, found.server.port) == ("dpu-1", "127.0.0.1", 6444)
+
+
+def test_kubeconfig_elsewhere_must_be_named(tmp_path):
+    join_like_k3s(tmp_path, "/data/k3s/agent")
+    with pytest.raises(KubeletError, match="does not exist yet") as raised:
+        kubelet.read(tmp_path)
+    assert "spec.kubeletKubeConfig" in raised.value.hint
+    assert kubelet.read(tmp_path, "/data/k3s/agent/kubelet.kubeconfig").node == "dpu-1"
 
 
 def test_the_server_is_always_verified(files):

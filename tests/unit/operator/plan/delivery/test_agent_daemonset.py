@@ -5,6 +5,7 @@ import functools
 
 import pytest
 
+from dpu_agent import cli as agent_cli
 from dpu_operator import plan as planning
 from dpu_operator.commands.render import folder
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
@@ -43,6 +44,15 @@ def container(obj):
 
 def environment(obj):
     return {each["name"]: each["value"] for each in container(obj)["env"]}
+
+
+def test_kubelet_kubeconfig_reaches_the_agent():
+    world = running()
+    assert container(world.live(PODS))["args"] == ["run"]
+    world.config["spec"]["kubeletKubeConfig"] = "/data/kubelet.conf"
+    world.converge()
+    arguments = container(world.live(PODS))["args"]
+    assert agent_cli._parser().parse_args(arguments).kubelet_kubeconfig == "/data/kubelet.conf"
 
 
 def test_converges_without_a_machine_config():
