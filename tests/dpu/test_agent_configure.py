@@ -166,7 +166,7 @@ def test_waits_for_bridge_and_restarts_idempotently(vm):
 
 def test_dry_run_lists_steps_and_changes_nothing(vm, tmp_path):
     bare = dpu.command(vm, "apply --dry-run")
-    assert bare.rc == 1, "no configuration, so there is nothing that could be done"
+    assert bare.rc == 2, "no configuration, so the steps are those for the defaults"
     assert "ConfigMissing: There is no configuration file" in bare.stdout
     dpu.configure(vm, disruption=Disruption.LINK_FLAP)
     vm.bridge()

@@ -227,6 +227,12 @@ def test_our_own_files_are_not_another_manager(tree):
     assert tree.sysfs.other_managers() == ()
 
 
+@pytest.mark.parametrize(("package", "count"), [("dpu_agent", 0), ("other_agent", 1)])
+def test_only_our_pip_launcher_is_not_another_manager(tree, package, count):
+    tree.write(tree.paths.root / WRAPPER, f"#!/usr/bin/python3\nimport sys\nfrom {package}.cli import command\n")
+    assert len(tree.sysfs.other_managers()) == count
+
+
 def test_nvidia_agent_is_found_at_each_path(tree):
     tree.write(tree.paths.root / "opt/dpf/dpuagent", b"\x7fELF dpuagent")
     tree.write(tree.paths.root / UNIT, "[Service]\nExecStart=/usr/local/bin/dpu-agent\n")

@@ -15,6 +15,7 @@ from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.decision import Blocks, DpuPlan, DpuVerdict, Failure, Stage
 from dpu_agent.model.observation import Observation
 from dpu_agent.model.steps import Step
+from dpu_agent.plan.defaults import with_defaults
 from dpu_shared import console
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ def main(arguments: argparse.Namespace) -> int:
     with open_machine(root) as (machine, observe):
         if not arguments.dry_run:
             return _apply(arguments, machine, root, Pipeline(stage))
-        observation = observe()
+        observation = with_defaults(observe())
     return _show_plan(observation, stage, output=arguments.output)
 
 

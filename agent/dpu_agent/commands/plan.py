@@ -10,6 +10,7 @@ from dpu_agent.output.console import plan_text
 from dpu_agent.output.documents import plan_document
 from dpu_agent.paths import user_file
 from dpu_agent.plan.compose import plan
+from dpu_agent.plan.defaults import with_defaults
 from dpu_shared.errors import UserError
 
 LIMIT = 64 << 20
@@ -19,7 +20,7 @@ LIMIT = 64 << 20
 def main(arguments: argparse.Namespace) -> int:
     """Print the plan for a saved observation."""
     stage = Stage(arguments.stage)
-    observation = replay.from_json(_read(arguments.observation))
+    observation = with_defaults(replay.from_json(_read(arguments.observation)))
     document = plan_document(plan(observation, stage), observation, stage=stage)
     show(document, output=arguments.output, text=plan_text)
     return exit_code(document)

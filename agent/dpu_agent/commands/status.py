@@ -14,7 +14,8 @@ from dpu_agent.output.console import status_text
 from dpu_agent.output.documents import SCHEMA_VERSION, status_document
 from dpu_agent.paths import Paths
 from dpu_agent.plan.compose import plan
-from dpu_agent.plan.verdict import verdict
+from dpu_agent.plan.defaults import with_defaults
+from dpu_agent.plan.verdict import assumed_verdict, verdict
 from dpu_shared.errors import UserError
 
 _TIMEOUT = 30.0
@@ -69,12 +70,11 @@ def _observe_status(root: Path) -> Document:
     from dpu_agent.loop.telemetry import CardMonitor  # noqa: PLC0415 - not needed if an agent is running
 
     with open_machine(root) as (machine, observe):
-        observation = observe()
+        observation = with_defaults(observe())
         monitor = CardMonitor(machine, read_settings=FirmwareTools(Paths(root)).read)
         monitor.refresh(observation, max_age=0, wait=_READ_TIMEOUT)
         monitor.refresh_settings(observation, wait=None)  # the tools have their own timeout
     found = plan(observation)
+    summary = assumed_verdict(found) if observation.configuration.assumed else verdict(found, applying=False)
     sys.stdout.flush()
-    return status_document(
-        found, observation, verdict(found, applying=False), (), telemetry=monitor.latest(observation)
-    )
+    return status_document(found, observation, summary, (), telemetry=monitor.latest(observation))

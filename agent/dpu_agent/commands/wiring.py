@@ -7,6 +7,7 @@ import argparse
 import functools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,6 +18,7 @@ from dpu_agent.model.observation import Configuration, Observation
 from dpu_agent.observe import observe
 from dpu_agent.paths import default_root
 from dpu_agent.plan.compose import plan
+from dpu_agent.plan.defaults import with_defaults
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.errors import UserError
 
@@ -64,4 +66,11 @@ def open_machine(root: Path) -> Iterator[tuple[Machine, Callable[[], Observation
 
 
 def _observe_machine(machine: Machine, root: Path) -> Observation:
-    return observe(machine, config.read(root))
+    """Observe the machine. The result has its real configuration, but also what a plan for the defaults needs."""
+    stored = config.read(root)
+    seen = observe(machine, stored)
+    effective = with_defaults(seen).configuration
+    if not effective.assumed:
+        return seen
+    # Addresses and flows are read only for the configured bridge, which the first observation had to find.
+    return replace(observe(machine, effective), configuration=stored)

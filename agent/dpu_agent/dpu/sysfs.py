@@ -32,6 +32,8 @@ _NETWORK_SETUP = ("ovs-configuration.service", "nmstate-configuration.service", 
 result differs from the desired state. A unit is running if its cgroup has a process."""
 _OURS = b"dpu-network-operator"
 """Every file that this project installs on a DPU contains this string as part of a path (see systemd/)."""
+_OUR_LAUNCHER = b"from dpu_agent.cli import"
+"""In the script that pip, pipx and uv generate for the command, wherever they install it."""
 _FOREIGN = (
     ("NVIDIA DPF's agent", "/opt/dpf/dpuagent"),
     ("another dpu-agent.service", "/etc/systemd/system/dpu-agent.service"),
@@ -207,7 +209,7 @@ class MachineSysfs:
                 continue
             # A file that has two of these paths counts once. Masked units (links to /dev/null) and empty files do not
             # count.
-            if not path.is_file() or not state.st_size or _OURS in _bytes(path):
+            if not path.is_file() or not state.st_size or _is_ours(path):
                 continue
             found.setdefault((state.st_dev, state.st_ino), f"{what} ({where})")
         return tuple(found.values())
@@ -222,6 +224,11 @@ class MachineSysfs:
                 f"{folder} cannot be read: {error.strerror}.",
                 "Give the agent the machine's own /sys, and run it as root.",
             ) from error
+
+
+def _is_ours(path: Path) -> bool:
+    start = _bytes(path)
+    return _OURS in start or _OUR_LAUNCHER in start
 
 
 def _raise_exited() -> bool:

@@ -325,6 +325,8 @@ class Configuration:
     at_boot: bool = True
     """Whether an early stage applies it at the next boot. False for a pod, which starts once the network is in use."""
     known_uplink: KnownUplink | None = _added(None, rare=True)
+    assumed: bool = _added(default=False, rare=True)
+    """Whether `current` is only the default, because there is no configuration; see `plan/defaults.py`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,8 +27,8 @@ class Reason(enum.StrEnum):
 
     # fmt: off
     CONFIG_MISSING = ("ConfigMissing", True,
-        "The configuration file is missing, so the MachineConfig has not reached this machine.",
-        "Wait until the pool has applied it; see the condition `MachineConfigApplied`.")
+        "The configuration file is missing: the MachineConfig has not reached this machine, or it is in no cluster.",
+        "In a cluster, wait until the pool has applied it; see the condition `MachineConfigApplied`.")
     CONFIG_INVALID = ("ConfigInvalid", False,
         "The configuration file is invalid.",
         "Follow the hint in the message; the MachineConfig installs the correct file.")

@@ -31,7 +31,8 @@ def plan_document(plan: DpuPlan, observation: Observation, *, stage: Stage) -> P
         "version": __version__,
         "stage": str(stage),
         "bootId": observation.boot_id,
-        "configHash": plan.config.config_hash() if plan.config else "",
+        "configHash": _config_hash(plan, observation),
+        "defaultsAssumed": observation.configuration.assumed,
         "configuration": _configuration(plan.config),
         "changesNeeded": bool(plan.steps or plan.held),
         **_contents(plan),
@@ -82,7 +83,8 @@ def status_document(
         "settingsAgeSeconds": _seconds(telemetry.settings_age),
         "readingSettings": telemetry.reading_settings,
         "bootId": observation.boot_id,
-        "configHash": plan.config.config_hash() if plan.config else "",
+        "configHash": _config_hash(plan, observation),
+        "defaultsAssumed": observation.configuration.assumed,
         "hostPfMacs": list(plan.host_pf_macs),
         "hardwareOffload": {"flows": flows.total, "offloaded": flows.offloaded} if flows else None,
         "card": cast("CardAnswer", {**card, "unseen": _unseen(telemetry.unseen)}),
@@ -110,6 +112,11 @@ def held_because(step: Step, config: HostConfig | None) -> str:
             " A reboot also applies it." if step.at_boot else ""
         )
     return "It depends on a step that is held back."
+
+
+def _config_hash(plan: DpuPlan, observation: Observation) -> str:
+    """Assumed defaults have no hash, because it would claim that this configuration has reached the DPU."""
+    return plan.config.config_hash() if plan.config and not observation.configuration.assumed else ""
 
 
 def _seconds(age: float | None) -> float | None:

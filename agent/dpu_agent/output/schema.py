@@ -62,6 +62,7 @@ class _Document(Contents):
     version: str
     bootId: str
     configHash: str
+    defaultsAssumed: bool
     unseen: list[UnseenAnswer]
 
 

@@ -70,7 +70,8 @@ def _bridge(observation: Observation, seen: BridgeState, name: str) -> Iterator[
         yield _on_bridge(
             Reason.BRIDGE_NOT_KERNEL,
             f"Bridge {name} has the datapath type {seen.bridge.datapath_type!r}; only the kernel's is supported.",
-            "Create the bridge without a datapath_type, or set another bridge in spec.hostConfig.bridge.",
+            "Create the bridge without a datapath_type, or set another bridge in spec.hostConfig.bridge. "
+            "On NVIDIA's system, first set OVS_DOCA to no in /etc/mellanox/mlnx-ovs.conf.",
             State.BLOCKED,
         )
     if are_netdevs_unread(observation) or (not observation.functions and find_unseen(observation, "sysfs")):

@@ -15,6 +15,8 @@ from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import State
 
 DRIVER = "mlx5_core"
+_WAIT_FOR_CONFIG = "Wait until the MachineConfig of the DPU Network Operator is applied; it installs the file."
+_TRY_DRY_RUN = "Without a cluster, run `dpu-agent apply --dry-run` on the DPU, which assumes the defaults."
 _SHOWN = 4
 """Maximum number of netdevs to list in a message."""
 _ADDRESS = re.compile(r"(.+)\.([0-7])")
@@ -51,16 +53,28 @@ def problems(observation: Observation, config: HostConfig | None, stage: Stage) 
 
 def _configuration(configuration: Configuration) -> Iterator[DpuProblem]:
     if configuration.current is not None:
+        if configuration.assumed:
+            yield _defaults_assumed(configuration.current)
         return
     old = configuration.last_good is not None
     yield DpuProblem(
         Reason.CONFIG_INVALID if configuration.problem else Reason.CONFIG_MISSING,
         (configuration.problem or "There is no configuration file on this machine.")
         + (" The last good configuration remains in effect." if old else ""),
-        configuration.hint
-        or "Wait until the MachineConfig of the DPU Network Operator is applied; it installs the file.",
+        configuration.hint or (_WAIT_FOR_CONFIG if old else f"{_WAIT_FOR_CONFIG} {_TRY_DRY_RUN}"),
         State.DEGRADED if old else State.BLOCKED,
         Blocks.NOTHING if old else Blocks.ALL,
+    )
+
+
+def _defaults_assumed(config: HostConfig) -> DpuProblem:
+    return DpuProblem(
+        Reason.CONFIG_MISSING,
+        "There is no configuration file on this machine, so the defaults are assumed: "
+        f"bridge {config.bridge}, hardwareOffload {config.hardware_offload}, maxDisruption {config.max_disruption}.",
+        "That is expected without a cluster. The agent changes nothing until the operator configures this DPU.",
+        State.BLOCKED,
+        Blocks.NOTHING,
     )
 
 

@@ -56,6 +56,12 @@ def verdict(plan: DpuPlan, failures: Sequence[Failure] = (), *, applying: bool =
     )
 
 
+def assumed_verdict(plan: DpuPlan) -> DpuVerdict:
+    """Return the verdict for a plan from assumed defaults. Nothing runs its steps, so the DPU is never Ready."""
+    texts = [f"{problem.message} {problem.hint}" for problem in plan.problems]
+    return DpuVerdict(State.BLOCKED, Reason.CONFIG_MISSING, _join_within_limit(texts), plan.problems)
+
+
 def _findings(plan: DpuPlan, failed: Sequence[Failure], *, applying: bool) -> Iterator[_Finding]:
     """Yield everything in which the DPU differs from its configuration."""
 
