@@ -1,10 +1,15 @@
 """A build hook that derives the root package's metadata from the members' pyproject.toml files."""
 
-import tomllib
+import sys
 from pathlib import Path
 from typing import Any
 
 from hatchling.metadata.plugin.interface import MetadataHookInterface
+
+try:
+    import tomllib
+except ModuleNotFoundError:  # pip runs this hook before it checks `requires-python`
+    sys.exit("error: This package needs Python 3.11 or newer. On a DPU, run `sudo agent/install.sh`, which gets one.")
 
 _CONSOLE_LIBRARIES = ("pyroute2", "pyudev", "pydantic", "typing-extensions")
 
