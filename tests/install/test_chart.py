@@ -116,6 +116,16 @@ def test_daemon_set_mode_has_no_openshift_rbac(helm):
     assert container["args"][-2:] == ["--host-configuration", "DaemonSet"]
 
 
+@pytest.mark.parametrize(("method", "count"), [("DaemonSet", 1), ("MachineConfig", 0)])
+def test_own_pull_secret_is_readable_only_without_openshift(helm, method, count):
+    items = rendered(helm, "--set", f"hostConfiguration={method}")
+    rules = [
+        rule for item in items if item["kind"] == "Role" for rule in item["rules"] if "secrets" in rule["resources"]
+    ]
+    wanted = {"apiGroups": [""], "resources": ["secrets"], "resourceNames": ["pull-secret"], "verbs": ["get"]}
+    assert rules == [wanted] * count
+
+
 def test_operator_pods_are_unprivileged_and_read_only(helm):
     specs = [item["spec"]["template"]["spec"] for item in rendered(helm) if item["kind"] in OWN_PODS]
     assert len(specs) == 2

@@ -1,5 +1,6 @@
 """Installation on plain Kubernetes, without any OpenShift types, following docs/without-openshift.md."""
 
+import base64
 import datetime as dt
 
 import pytest
@@ -12,11 +13,14 @@ from tests.cluster import health
 from tests.install.conftest import opened
 from tests.install.helm import RELEASE
 from tests.install.shell import Shell
-from tests.unit.docpages import blocks, page
+from tests.unit.docpages import blocks, page, section
+from tools.images.registry_server import PASSWORD, USER, locked_registry, pull_secret
 from tools.lab.cluster import audit
 from tools.lab.cluster.client import is_ready
+from tools.lab.cluster.pki import Authority
 from tools.lab.kubelets import faults, simulated_nodes
 from tools.lab.stage import CONFIG, config
+from tools.lab.tenant.tenant import NAMESPACE as TENANT_NAMESPACE
 
 pytestmark = pytest.mark.long
 
@@ -42,7 +46,7 @@ def shell(site, tmp_path):
 
 def test_tenant_is_served_without_openshift(site, shell):
     stage, admin = site.stage, site.stage.lab.infra.admin
-    install, verify = [text for _, text in blocks(page("without-openshift.md"))]
+    install, verify = commands("## Steps")
     shell.run(install)
     stage.tenant_namespace()
     for host in ("dpu-host-1", "dpu-host-2"):  # only dpu-0 has the role, so these hosts need their own network
@@ -83,6 +87,52 @@ def test_tenant_is_served_without_openshift(site, shell):
     requests = audit.requests(stage.lab.infra.audit_log, user=stage.account.user)
     assert {each.group for each in requests if "openshift.io" in each.group} == {"dpu.openshift.io"}
     assert [str(each) for each in requests if each.code == 403] == []
+
+
+def test_pull_secret_lets_the_operator_find_the_tenants_image(site, shell, tmp_path):
+    stage, lab = site.stage, site.stage.lab
+    authority = Authority.make("registry")
+    (tmp_path / "ca.crt").write_text(authority.cert)
+    (folder := tmp_path / "registry").mkdir()
+    with locked_registry(folder, authority) as registry:
+        image = f"{registry.host}/ovn@{registry.list('ovn', 'v1')}"
+        for name in ("ovnkube-node", "ovnkube-node-dpu-host"):
+            set_tenant_image(lab, name, image)
+
+        install, _ = commands("## Steps")
+        shell.run(f"{install.strip()} --set env.SSL_CERT_FILE={tmp_path / 'ca.crt'}")
+        stage.tenant_namespace()
+        note(stage, "annotations", **{"dpu.openshift.io/tenant-node": "dpu-host-0"}, **report("dpu-0"))
+        lab.infra.admin.create(config(poolName="dpu", allowedImageRepositories=[registry.host]))
+
+        def message():
+            return stage.conditions().get("VersionAligned", {}).get("message", "")
+
+        stage.wait(lambda: "authentication is required" in message(), "the registry to require a login")
+        assert ovnkube_images(stage) == set()
+
+        login = pull_secret({registry.host: (USER, PASSWORD)})["data"][".dockerconfigjson"]
+        (tmp_path / "pull-secret.json").write_bytes(base64.b64decode(login))
+        (create,) = commands("## Follow the tenant's image")
+        shell.run(create)
+        stage.wait(lambda: ovnkube_images(stage) == {image}, "the DPUs to get the tenant's image", 120)
+
+
+def commands(heading):
+    return [text for _, text in blocks(section(page("without-openshift.md"), heading))]
+
+
+def set_tenant_image(lab, name, image):
+    admin, kind = lab.tenant.admin, "apps/v1/DaemonSet"
+    containers = admin.get(kind, name, TENANT_NAMESPACE)["spec"]["template"]["spec"]["containers"]
+    pod = {"containers": [container | {"image": image} for container in containers]}
+    admin.patch(kind, name, {"spec": {"template": {"spec": pod}}}, TENANT_NAMESPACE)
+
+
+def ovnkube_images(stage):
+    found = stage.lab.infra.admin.list("apps/v1/DaemonSet", "tenant-1")
+    pods = [each["spec"]["template"]["spec"] for each in found if each["metadata"]["name"] == "ovnkube-node"]
+    return {container["image"] for pod in pods for container in pod["containers"]}
 
 
 def report(node):

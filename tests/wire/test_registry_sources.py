@@ -6,6 +6,7 @@ import json
 import pytest
 
 from dpu_operator.model import image_references
+from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.registry.access.logins import RegistryLogin
 from tests.wire.conftest import SHORT_TIMEOUT
@@ -94,6 +95,31 @@ async def test_api_timeout_is_noted(cluster, server):
     server.on_list.extend([hang, listing(), listing(), listing(), refusing(404, "")])
     sources = await registry_sources(cluster)
     assert sources.remarks == ("there was no response for Secret openshift-config/pull-secret",)
+
+
+OWN_SECRET = "/api/v1/namespaces/ours/secrets/pull-secret"
+
+
+async def test_own_pull_secret_is_read_without_openshift(cluster, server):
+    secret = {"kind": "Secret", **named("pull-secret"), **pull_secret({"r.example": ("me", "word")})}
+    server.on_list.append(responding_with(secret))
+    sources = await registry_sources(cluster, DAEMON_SET, namespace="ours")
+    assert [request.path for request in server.requests] == [OWN_SECRET]
+    assert (dict(sources.logins.entries), sources.remarks) == ({"r.example": RegistryLogin("me", "word")}, ())
+
+
+@pytest.mark.parametrize(
+    ("status", "remarks"), [(404, ()), (403, ("the operator may not read Secret ours/pull-secret",))]
+)
+async def test_own_pull_secret_may_be_missing_but_not_forbidden(cluster, server, status, remarks):
+    server.on_list.append(refusing(status, ""))
+    sources = await registry_sources(cluster, DAEMON_SET, namespace="ours")
+    assert (dict(sources.logins.entries), sources.remarks) == ({}, remarks)
+
+
+async def test_operator_outside_a_cluster_has_no_own_pull_secret(cluster, server):
+    sources = await registry_sources(cluster, DAEMON_SET)
+    assert (server.requests, sources.remarks) == ([], ())
 
 
 def test_pull_secret_helper_builds_a_docker_config():

@@ -9,6 +9,34 @@
 {{ $.Files.Get $path | replace "namespace: dpu-network-operator" (printf "namespace: %s" $.Release.Namespace) }}
 {{- end }}
 {{- end }}
+{{- if eq .Values.hostConfiguration "DaemonSet" }}
+---
+# Without OpenShift's global pull secret, the operator looks up the tenants' images with this optional one.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: dpu-network-operator-pull-secret
+  namespace: {{ .Release.Namespace }}
+rules:
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [pull-secret]
+  verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: dpu-network-operator-pull-secret
+  namespace: {{ .Release.Namespace }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: dpu-network-operator-pull-secret
+subjects:
+- kind: ServiceAccount
+  name: dpu-network-operator
+  namespace: {{ .Release.Namespace }}
+{{- end }}
 {{- range .Values.tenants }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -13,6 +13,7 @@ from dpu_operator.controller.wakeups import Gaps
 from dpu_operator.kube.budget import MEMORY, TenantBudget
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
+from dpu_operator.kube.leader import Process
 from dpu_operator.model.kinds import MACHINE_CONFIG, Kind, Obj
 from dpu_operator.model.objects import FIELD_MANAGER
 from dpu_operator.observe.registries import registry_sources
@@ -65,7 +66,8 @@ class Controller:
             on_mirrors=self._mirrors_changed,
             delivery=delivery,
         )
-        self.registries = Resolver(lambda: registry_sources(self.cluster, delivery), self._wake)
+        namespace = Process.this().namespace
+        self.registries = Resolver(lambda: registry_sources(self.cluster, delivery, namespace=namespace), self._wake)
         self.claims = HostClaims(self._wake)
         self.news = asyncio.Event()
         """Set when a resource has a new plan or is deleted. The task that waits for it clears it."""

@@ -19,22 +19,25 @@ The machine-config-operator makes every node trust these and the cluster proxy's
 
 
 async def registry_sources(
-    cluster: Cluster, delivery: Kind = MACHINE_CONFIG, *, reader: str = "the operator"
+    cluster: Cluster, delivery: Kind = MACHINE_CONFIG, *, namespace: str = "", reader: str = "the operator"
 ) -> RegistrySettings:
     """Read infra's pull secret, mirror sets and certificate authorities.
 
     They are read for each attempt of an image lookup. Anything unreadable is skipped, and mentioned if the lookup
-    fails. A cluster without the machine-config-operator has none of these settings.
+    fails. A cluster without the machine-config-operator has none of these settings. There, an administrator can put a
+    pull secret of the same name into the operator's namespace.
 
     Args:
         cluster: the infra API server.
         delivery: the kind that installs the agent. Only MachineConfig implies a machine-config-operator.
+        namespace: the operator's namespace, or "" if it runs outside the cluster.
         reader: how messages refer to the account that reads.
 
     """
-    if delivery != MACHINE_CONFIG:
-        return RegistrySettings()
     reading = _Reader(cluster, reader)
+    if delivery != MACHINE_CONFIG:
+        own_secret = await reading.one(Ref(SECRET, namespace, PULL_SECRET.name)) if namespace else None
+        return build_sources(own_secret, remarks=reading.remarks)
     pull_secret = await reading.one(PULL_SECRET)
     mirrors = [obj for kind in MIRROR_KINDS for obj in await reading.all(kind)]
     images = await reading.one(Ref(IMAGE_CONFIG, None, "cluster"))

@@ -81,7 +81,9 @@ async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> 
             into, of_dpus = await _kubeconfigs(cluster, config)
             upgrade = None
             if upgrade_to:
-                sources = await registry_sources(cluster, infra.delivery, reader="this account")
+                sources = await registry_sources(
+                    cluster, infra.delivery, namespace=installed.namespace, reader="this account"
+                )
                 upgrade = _Upgrade(upgrade_to, sources)
     return [*_operator_status(infra), *lines, *await _tenant(infra, into, of_dpus, upgrade)]
 

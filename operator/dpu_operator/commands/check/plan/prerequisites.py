@@ -306,7 +306,7 @@ def _permissions(infra: InfraCluster, installed: Installed) -> tuple[CheckResult
 
 def _pull_secret(infra: InfraCluster, installed: Installed) -> tuple[CheckResult, str]:
     if infra.delivery != MACHINE_CONFIG:
-        return CheckResult.OK, "This cluster has no pull secret, so the operator queries registries without a login."
+        return CheckResult.OK, f"The operator logs in with Secret {installed.namespace}/pull-secret, if that exists."
     if installed.may_pull is None:
         return CheckResult.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
     if installed.may_pull:
