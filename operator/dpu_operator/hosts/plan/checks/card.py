@@ -66,7 +66,10 @@ def address(host: HostState, port: Port, readiness: Readiness) -> Iterator[Findi
     name = f"port {port.name} of {host.name}"
     interfaces = list_at(readiness.network_state, "status", "currentState", "interfaces")
     if above := _bond(host, port, interfaces) or _vlan(host, port, interfaces):
-        yield failed(f"The {name} {above}. ovnkube needs an IPv4 address on the port itself: move the address there.")
+        yield failed(
+            f"The {name} {above}. ovnkube needs an IPv4 address on the port itself: move the address there. "
+            "For the layouts that keep a bond or VLAN, see docs/host-checks.md#bonds-and-vlans."
+        )
     elif not normalize(text_at(port.interface, "mac")) or not text_at(gateway(host.node), "mac-address"):
         yield warning(f"The tenant does not report whether the {name} has an IPv4 address. Make sure that it has one.")
     elif address_is_elsewhere(host.node, port):

@@ -192,6 +192,10 @@ FAILURES = {
         "which has none",
     ),
     "bond": (lambda w: w.cards(HOST, PORT, ONBOARD | {"mac": PORT["mac"]}), "shares its MAC address with eno1"),
+    "bond, with the way to the table": (
+        lambda w: w.cards(HOST, PORT, ONBOARD | {"mac": PORT["mac"]}),
+        "docs/host-checks.md#bonds-and-vlans",
+    ),
     "bond, by NMState": (
         lambda w: network_state(w, {"name": "bond0", "link-aggregation": {"port": [workers.PORT]}}),
         "is in the bond bond0",
