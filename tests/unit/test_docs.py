@@ -349,8 +349,13 @@ FOLLOWED_BY = {
     "quickstart.md": "lab/test_quickstart.py",
     "agent-console.md": "dpu/test_agent_console.py",
     "bond-ports.md": "dpu/test_uplinks.py",
+    "one-card.md": "dpu/test_stock_card.py",
 }
-NOT_FOLLOWED = {"testing.md": "it runs the tests", "firmware.md": "it needs a card"}
+NOT_FOLLOWED = {
+    "testing.md": "it runs the tests",
+    "firmware.md": "it needs a card",
+    "prepare-dpu.md": "it needs a card",
+}
 
 
 def test_every_page_with_commands_has_a_test_that_follows_it():

@@ -213,7 +213,7 @@ def _add_manifests(command: ArgumentParser) -> None:
     )  # fmt: skip
     command.add_argument(
         "--release", metavar="VERSION", type=non_empty,
-        help="the tenant's OpenShift version, such as 4.23; required for 4.23 and later, which need two more policies",
+        help="the tenant's OpenShift version, such as 5.0; required from 4.23 and 5.0 on, for two more policies",
     )  # fmt: skip
     command.add_argument("--only", choices=("settings", "permissions"), help="print only this part")
     command.add_argument(
