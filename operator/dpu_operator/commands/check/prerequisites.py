@@ -84,7 +84,9 @@ async def _check(access: Access, config: Obj, options: CheckOptions) -> list[Che
             into, of_dpus = await _kubeconfigs(cluster, config)
             upgrade = None
             if options.upgrade_to:
-                sources = await registry_sources(cluster, infra.delivery, reader="this account")
+                sources = await registry_sources(
+                    cluster, infra.delivery, namespace=installed.namespace, reader="this account"
+                )
                 upgrade = _Upgrade(options.upgrade_to, sources)
             secret = await once.seen(cluster, Ref(SECRET, infra.namespace, infra.spec["kubeConfigFile"]))
     is_new = new_tenant.is_new(infra) and secret.visibility is Visibility.ABSENT
