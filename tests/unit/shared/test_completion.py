@@ -35,6 +35,7 @@ def completed(capsys, line, cwd=".", setup=""):
             {
                 "run",
                 "render",
+                "init",
                 "check",
                 "status",
                 "explain",

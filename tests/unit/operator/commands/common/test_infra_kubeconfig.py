@@ -18,6 +18,7 @@ COMMANDS = {
     "explain": ("dpu-0",),
     "gather": ("--dest", "gathered"),
     "delete-all": (),
+    "init": ("dpu-0=dpu-host-0",),
     "check": ("-f", CONFIG),
     "tenant-rbac": ("-f", CONFIG),
     "hosts": ("prepare", "-f", CONFIG, "--tenant-kubeconfig", "first"),
