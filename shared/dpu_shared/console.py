@@ -9,13 +9,14 @@ import io
 import json
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TextIO
 
 from dpu_shared.errors import hidden_origin
 from dpu_shared.safe_text import printable
 
 _FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_COLORS = {"red": 31, "green": 32, "yellow": 33}
 
 
 def show(*lines: str, file: TextIO | None = None, red: bool = False) -> None:
@@ -24,6 +25,17 @@ def show(*lines: str, file: TextIO | None = None, red: bool = False) -> None:
     start, end = ("\033[31m", "\033[0m") if red and file.isatty() and "NO_COLOR" not in os.environ else ("", "")
     file.write("".join(f"{start}{printable(line)}{end}\n" for line in lines))
     file.flush()
+
+
+def show_colored(*lines: Iterable[tuple[str, str]]) -> None:
+    """Write lines that consist of strings with their colors, such as `green`. Colors apply only on a terminal."""
+    codes = _COLORS if sys.stdout.isatty() and "NO_COLOR" not in os.environ else {}
+
+    def colored(text: str, color: str) -> str:
+        return f"\033[{codes[color]}m{printable(text)}\033[0m" if color in codes else printable(text)
+
+    sys.stdout.write("".join("".join(colored(*part) for part in line) + "\n" for line in lines))
+    sys.stdout.flush()
 
 
 def warn(*lines: str) -> None:

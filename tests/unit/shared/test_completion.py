@@ -38,6 +38,7 @@ def completed(capsys, line, cwd=".", setup=""):
                 "check",
                 "status",
                 "explain",
+                "version",
                 "gather",
                 "add-tenant",
                 "verify",

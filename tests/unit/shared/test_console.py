@@ -75,3 +75,16 @@ def test_piped_document_is_utf8_in_every_locale(monkeypatch, encoding):
     monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pipe, encoding=encoding, errors="backslashreplace"))
     console.show_document("site: Zürich…\n")
     assert pipe.getvalue().decode() == "site: Zürich…\n"
+
+
+@pytest.mark.parametrize(
+    ("is_terminal", "no_color", "expected"),
+    [(True, False, "a\x1b[32m\\x1b\x1b[0m\n"), (True, True, "a\\x1b\n"), (False, False, "a\\x1b\n")],
+)
+def test_colored_text_is_escaped(capsys, monkeypatch, is_terminal, no_color, expected):
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: is_terminal)
+    monkeypatch.delenv("NO_COLOR", raising=False)
+    if no_color:
+        monkeypatch.setenv("NO_COLOR", "1")
+    console.show_colored([("a", ""), ("\x1b", "green")])
+    assert capsys.readouterr().out == expected

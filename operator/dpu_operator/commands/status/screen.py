@@ -1,13 +1,15 @@
 """Draws `status` on a terminal. This is the only module that imports rich.
 
-Every string becomes a `Text` of printable characters, so nothing from a cluster is read as markup or as a control code.
+rich lays the lines out, and `console` writes them. Every string becomes a `Text` of printable characters first, so
+nothing from a cluster is read as markup or as a control code.
 """
 
-import contextlib
-from collections.abc import Callable, Iterator, Sequence
+import io
+import shutil
+from collections.abc import Iterator, Sequence
 
-from rich.console import Console, Group, RenderableType
-from rich.live import Live
+from rich.console import Console, RenderableType
+from rich.segment import Segment
 from rich.table import Column, Table
 from rich.text import Text
 
@@ -16,42 +18,62 @@ from dpu_operator.commands.status.plan.tenant import TenantStatus
 from dpu_operator.commands.status.plan.verdict import Outcome
 from dpu_operator.commands.status.wrapping import wrap
 from dpu_operator.model.health import State
+from dpu_shared import console
 from dpu_shared.safe_text import printable
 
 _OUTCOME_COLORS = {Outcome.DONE: "green", Outcome.BLOCKED: "red", Outcome.INTERRUPTED: "red"}
 _STATE_COLORS = {State.HEALTHY: "green", State.UNHEALTHY: "red", State.UNKNOWN: "red", State.CHANGING: "yellow"}
 
+_Line = Sequence[Segment]
+
 
 def show(tenants: Sequence[TenantStatus], *, unwell: bool, with_tables: bool = True) -> None:
     """Print each tenant's summary and table."""
-    terminal = _terminal()
-    for part in _parts(tenants, terminal.width, unwell=unwell, with_tables=with_tables):
+    layout = _layout()
+    for part in _parts(tenants, layout.width, unwell=unwell, with_tables=with_tables):
         # The terminal itself breaks a command that is too long, so that it can still be copied as one line.
-        terminal.print(part, soft_wrap=isinstance(part, Text))
+        width = max(layout.width, part.cell_len) if isinstance(part, Text) else layout.width
+        _write(layout.render_lines(part, layout.options.update_width(width), pad=False))
 
 
-@contextlib.contextmanager
-def live(*, unwell: bool, keep: bool = False) -> Iterator[Callable[[Sequence[TenantStatus], str], None]]:
-    """Yield a function that redraws the tenants below a heading. The view is erased at the end, unless it is kept."""
-    terminal = _terminal()
+class LiveView:
+    """The tenants below a heading, drawn again in the same place. It never exceeds the screen, which would scroll."""
 
-    def redraw(tenants: Sequence[TenantStatus], heading: str) -> None:
-        parts = _parts(tenants, terminal.width, unwell=unwell, with_tables=True)
-        view.update(Group(_text(heading, "dim"), Text(), *parts), refresh=True)
+    def __init__(self, *, unwell: bool) -> None:
+        self._unwell = unwell
+        self._height = 0
+        self.redraw((), "Reading the infra cluster …")
 
-    first = Text("Reading the infra cluster …", "dim")
-    with Live(first, console=terminal, auto_refresh=False, transient=not keep) as view:
-        # A hidden cursor would stay hidden if a signal ends the process.
-        terminal.show_cursor()
-        yield redraw
+    def redraw(self, tenants: Sequence[TenantStatus], heading: str) -> None:
+        layout = _layout()
+        parts = [_text(heading), Text(), *_parts(tenants, layout.width, unwell=self._unwell, with_tables=True)]
+        lines: list[_Line] = [line for part in parts for line in layout.render_lines(part, pad=False)]
+        if len(lines) >= layout.height:
+            lines = [*lines[: max(layout.height - 2, 0)], [Segment("…")]]
+        self.close()
+        _write(lines)
+        self._height = len(lines)
+
+    def close(self) -> None:
+        console.erase(self._height)
+        self._height = 0
 
 
-def _terminal() -> Console:
-    return Console(markup=False, emoji=False, highlight=False)
+def _layout() -> Console:
+    width, height = shutil.get_terminal_size()
+    return Console(file=io.StringIO(), width=width, height=height, markup=False, emoji=False, highlight=False)
 
 
-def _text(text: str, style: str = "") -> Text:
-    return Text(printable(text), style)
+def _write(lines: Sequence[_Line]) -> None:
+    console.show_colored(*([(each.text, _color(each)) for each in line] for line in lines))
+
+
+def _color(segment: Segment) -> str:
+    return segment.style.color.name if segment.style and segment.style.color else ""
+
+
+def _text(text: str, color: str = "") -> Text:
+    return Text.assemble((printable(text), color))
 
 
 def _parts(tenants: Sequence[TenantStatus], width: int, *, unwell: bool, with_tables: bool) -> Iterator[RenderableType]:
@@ -65,8 +87,7 @@ def _parts(tenants: Sequence[TenantStatus], width: int, *, unwell: bool, with_ta
 
 def _summary(tenant: TenantStatus, width: int) -> Iterator[Text]:
     found = verdict.evaluate(tenant)
-    color = _OUTCOME_COLORS.get(found.outcome, "yellow")
-    yield _text(f"{tenant.name}: ", "bold") + _text(found.outcome, color)
+    yield _text(f"{tenant.name}: ") + _text(found.outcome, _OUTCOME_COLORS.get(found.outcome, "yellow"))
     for label, value in overview.summary(tenant).items():
         yield _text(f"  {f'{label}:':<10}{value}")
     if found.messages:

@@ -47,11 +47,11 @@ async def _watch(cluster: Cluster, options: StatusOptions) -> NoReturn:
     if has_summary(options) and options.output == "text":
         from dpu_operator.commands.status import screen  # noqa: PLC0415 - only a terminal needs rich
 
-        with screen.live(unwell=options.unwell, keep=True) as redraw:
-            while True:
-                tenants = await read_tenants(cluster, options.tenant or "", shows_progress=False)
-                redraw(tenants, "Watching. Press Ctrl-C to stop." if tenants else _NO_DPU)
-                await asyncio.sleep(PACE)
+        view = screen.LiveView(unwell=options.unwell)
+        while True:
+            tenants = await read_tenants(cluster, options.tenant or "", shows_progress=False)
+            view.redraw(tenants, "Watching. Press Ctrl-C to stop." if tenants else _NO_DPU)
+            await asyncio.sleep(PACE)
     table = _Table(wide=options.output == "wide")
     while True:
         _print(await read_tenants(cluster, options.tenant or ""), options, table)

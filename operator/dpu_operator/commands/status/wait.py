@@ -9,7 +9,7 @@ from dpu_operator.commands.status import fleet_reader, status, wrapping
 from dpu_operator.commands.status.options import StatusOptions
 from dpu_operator.commands.status.plan import verdict
 from dpu_operator.commands.status.plan.tenant import TenantStatus
-from dpu_operator.commands.status.plan.verdict import Outcome, Verdict
+from dpu_operator.commands.status.plan.verdict import Outcome, TenantVerdict
 from dpu_operator.commands.status.plan.wait_limits import LIMITS, Streak
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import ClusterUnreachableError, LoginError
@@ -19,6 +19,7 @@ from dpu_shared.errors import UserError
 
 PACE = 2.0
 """Seconds between two observations."""
+_WAITING = "Waiting. Ctrl-C stops only this command, not the operator."
 
 Display = Callable[[Sequence[TenantStatus], str, str], None]
 """Shows the tenants, the elapsed time, and why the infra cluster can't be read now, if that is so."""
@@ -55,7 +56,7 @@ class _Waiter:
         self._streaks: dict[str, Streak] = {}
         self._failing_since: float | None = None
         self.tenants: Sequence[TenantStatus] = ()
-        self.verdicts: Mapping[str, Verdict] = {}
+        self.verdicts: Mapping[str, TenantVerdict] = {}
         self.read_error = ""
 
     @property
@@ -125,11 +126,9 @@ def _display(options: StatusOptions) -> Iterator[Display]:
         return
     from dpu_operator.commands.status import screen  # noqa: PLC0415 - only a terminal needs rich
 
-    with screen.live(unwell=options.unwell) as redraw:
-        yield lambda tenants, elapsed, error: redraw(tenants, f"Waiting for {elapsed}. {error or _CTRL_C}")
-
-
-_CTRL_C = "Ctrl-C stops only this command."
+    view = screen.LiveView(unwell=options.unwell)
+    yield lambda tenants, elapsed, error: view.redraw(tenants, f"[{elapsed}] {error or _WAITING}")
+    view.close()  # after Ctrl-C or an error, the last state stays on the screen
 
 
 class _Log:

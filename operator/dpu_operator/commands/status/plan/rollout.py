@@ -26,7 +26,7 @@ def is_held(fact: Fact) -> bool:
     return fact.state is State.WAITING and fact.reason not in (*MOVING.values(), Reason.NOT_SELECTED)
 
 
-class Rollout:
+class RolloutFacts:
     """The hosts of one resource's `spec.hosts`."""
 
     def __init__(self, infra: InfraCluster, tenant: TenantCluster, records: Sequence[Health]) -> None:

@@ -94,7 +94,7 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     functions = capacity.by_dpu(infra, tenant, mapping.tenant_nodes)
     reports = {name_of(node): underlay.report_of(node) for node in members}
     settings = {dpu: each.card.settings for dpu, each in reports.items() if each and each.card and each.card.settings}
-    hosts = rollout.Rollout(infra, tenant, health)
+    hosts = rollout.RolloutFacts(infra, tenant, health)
     return TenantStatus(
         infra.owner,
         troubles=(*unread(infra), *troubles(infra)),

@@ -52,14 +52,14 @@ class Outcome(enum.StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class TenantVerdict:
     """An outcome, and the messages that explain it."""
 
     outcome: Outcome
     messages: tuple[str, ...] = ()
 
 
-def evaluate(tenant: TenantStatus) -> Verdict:
+def evaluate(tenant: TenantStatus) -> TenantVerdict:
     """Return the verdict for one observation."""
     if interruptions := [each.message for each in tenant.troubles if each.reason in _INTERRUPTIONS]:
         return _verdict(Outcome.INTERRUPTED, interruptions)
@@ -81,18 +81,18 @@ def evaluate(tenant: TenantStatus) -> Verdict:
         return _verdict(Outcome.UNKNOWN, unknown)
     if remaining := held or _remaining(tenant):
         return _verdict(Outcome.BLOCKED, remaining)
-    return Verdict(Outcome.DONE)
+    return TenantVerdict(Outcome.DONE)
 
 
 def is_being_deleted(tenant: TenantStatus) -> bool:
     return bool(dig(tenant.config, "metadata", "deletionTimestamp"))
 
 
-def _verdict(outcome: Outcome, messages: Iterable[str]) -> Verdict:
+def _verdict(outcome: Outcome, messages: Iterable[str]) -> TenantVerdict:
     unique = list(dict.fromkeys(messages))
     if len(unique) > _SHOWN:
         unique[_SHOWN:] = [f"{counted(len(unique) - _SHOWN, 'more message')} omitted."]
-    return Verdict(outcome, tuple(unique))
+    return TenantVerdict(outcome, tuple(unique))
 
 
 def _is_current(tenant: TenantStatus) -> bool:

@@ -95,7 +95,7 @@ def test_empty_value_is_rejected_before_any_request(command, option, capsys, ser
 @pytest.mark.parametrize("command", ["status", "gather"])
 def test_empty_tenant_is_rejected(command, capsys, servers):
     code, _, err = run(capsys, command, "--tenant", "")
-    assert (code, "argument --tenant: is empty" in err) == (2, True)
+    assert (code, "argument -n/--namespace/--tenant: is empty" in err) == (2, True)
 
 
 def test_run_uses_the_selected_context(capsys, servers, monkeypatch):

@@ -4,6 +4,7 @@ import pytest
 
 from dpu_operator.commands.status import explain, status, wrapping
 from dpu_operator.commands.status.plan import overview
+from dpu_operator.commands.status.screen import LiveView
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.commands.status.situations import HOST, SPACE, Site
@@ -15,8 +16,6 @@ from tests.unit.operator.plan.partial.simulation import merged
 def site(monkeypatch):
     monkeypatch.setattr(wrapping, "is_terminal", lambda: True)
     monkeypatch.setenv("COLUMNS", "80")
-    for name in ("FORCE_COLOR", "TTY_COMPATIBLE"):
-        monkeypatch.delenv(name, raising=False)
     return Site(monkeypatch)
 
 
@@ -75,6 +74,23 @@ async def test_large_fleet_shows_its_worst_dpus(site, capsys, monkeypatch):
     site.agent("Degraded", "No cable.")
     row, note = (await screen(capsys))[-2:]
     assert (row.split()[1], note) == (HOST, "2 more are not shown. -o wide lists all.")
+
+
+@pytest.mark.parametrize(("height", "drawn", "last"), [(24, 11, "tenant-1-dpu-2"), (6, 5, "…")])
+async def test_live_view_erases_what_it_has_drawn(site, capsys, monkeypatch, *, height, drawn, last):
+    monkeypatch.setenv("LINES", str(height))
+    view = LiveView(unwell=False)
+    view.redraw(await status.read_tenants(site.infra, SPACE), "Waiting.")
+    lines = capsys.readouterr().out.rpartition("\x1b[J")[2].splitlines()
+    assert (len(lines), lines[0], lines[-1].split()[0]) == (drawn, "Waiting.", last)
+    view.close()
+    assert capsys.readouterr().out == f"\r\x1b[{drawn}A\x1b[J"
+
+
+async def test_long_command_stays_on_one_line(site, capsys):
+    command = f"`kubectl get {'node ' * 20}`"
+    site.agent("Degraded", f"Run {command}")
+    assert f"    {command}." in await screen(capsys)
 
 
 def test_command_is_never_broken():
