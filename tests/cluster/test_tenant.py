@@ -128,7 +128,7 @@ def test_revoked_token_is_reported_until_replaced(stage):
     # Open watches keep working, and the API server caches the token for 10 s. The operator must still notice.
     stage.lab.credentials.revoke()
     found = stage.wait_condition(VALID, "False", reason="Unauthorized")
-    assert "is rejected by the tenant's API server. Put a new kubeconfig into it." in found["message"]
+    assert "is rejected by the tenant's API server. Run `dpu-operator add-tenant" in found["message"]
     assert stage.conditions()[UNREACHABLE]["status"] == "False"
     assert versions(stage) == before
     began = time.monotonic()

@@ -251,21 +251,21 @@ class Reason(enum.StrEnum):
     # TenantCredentialsValid
     VALID = ("Valid", Course.HEALTHY, "the tenant accepts the kubeconfig, which does not expire soon")
     EXPIRES_SOON = ("ExpiresSoon", Course.PERSISTENT,
-        "the kubeconfig expires on the date in the message", "[replace it](tokens.md) before then")
+        "the kubeconfig expires on the date in the message", "[run `add-tenant` again](tokens.md) before then")
     RENEWAL_FAILED = ("RenewalFailed", Course.PERSISTENT,
         "the operator could not [renew a token](tokens.md), which works until the date in the message",
         "follow the message; the operator keeps trying")
     SHUT_OUT_OVERDUE = ("ShutOutOverdue", Course.PERSISTENT,
         "the certificate of a DPU that was [shut out](dpu-credentials.md#shut-a-dpu-out) has expired, but the tenant "
         "still denies its host's renewals", "run `add-tenant` again, without `--shut-out`")
-    EXPIRED = ("Expired", Course.PERSISTENT, "the kubeconfig has expired", "[replace it](tokens.md)")
+    EXPIRED = ("Expired", Course.PERSISTENT, "the kubeconfig has expired", "[run `add-tenant` again](tokens.md)")
     UNAUTHORIZED = ("Unauthorized", Course.PERSISTENT,
         "the tenant rejects the kubeconfig: its account or token is gone",
-        "create a new one, and [replace it](tokens.md)")
+        "[run `add-tenant` again](tokens.md), which recreates both")
     SERVER_NOT_TRUSTED = ("ServerNotTrusted", Course.PERSISTENT,
         "the DPUs' kubeconfig does not trust the certificate of the tenant's API server, usually after a "
         "reinstallation",
-        "[replace it](tokens.md) with one that has the tenant's current CA")
+        "[run `add-tenant` again](tokens.md), which takes the tenant's current CA from your kubeconfig")
     SECRET_NOT_FOUND = ("SecretNotFound", Course.PERSISTENT,
         "the kubeconfig's Secret is not in the namespace", "create it, with the kubeconfig under the key `config`")
     SECRET_FORBIDDEN = ("SecretForbidden", Course.PERSISTENT,
@@ -505,8 +505,9 @@ class Reason(enum.StrEnum):
         "a selected host does not exist yet, or has no DPU that is mapped and ready; other hosts do not wait for it",
         "[add the host](add-host.md), or remove it from `spec.hosts`")
     HOST_NOT_FOUND = ("HostNotFound", Course.PLANNED,
-        "outside the condition: the tenant has no node of a name in `spec.hosts`", "correct it, or let the host join")
-    NOT_SELECTED = ("NotSelected", Course.PLANNED, "only in commands: `spec.hosts` omits a host", "add it if you wish")
+        "for a single host: a name in `spec.hosts` is not a node of the tenant", "correct it, or let the host join")
+    NOT_SELECTED = ("NotSelected", Course.PLANNED,
+        "only in commands: `spec.hosts` does not select a host", "add it to `spec.hosts.names` to hand it over")
     MOVED_BY_COMMAND = ("MovedByCommand", Course.PLANNED,
         "a command or another OVNKubeConfig is moving a host, or has taken it back, so the operator leaves it alone",
         "follow the message")

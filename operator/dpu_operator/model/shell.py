@@ -7,6 +7,8 @@ from dpu_shared.safe_text import CONTROL
 PLACEHOLDER = "INVALID_VALUE"
 VALUE_LIMIT = 512
 """Characters. The longest valid value is a label with its key, which has 381."""
+ADD_TENANT = "`dpu-operator add-tenant -f FILE --tenant-kubeconfig ADMIN`"
+"""The command that replaces a tenant's tokens and CA."""
 NO_FINALIZERS = shlex.quote('{"metadata":{"finalizers":null}}')
 """The merge patch that removes all finalizers."""
 

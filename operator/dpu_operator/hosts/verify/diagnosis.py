@@ -7,7 +7,6 @@ from dpu_operator.hosts.verify.probe_objects import LABEL, Check, Participants
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import counted
-from dpu_operator.model.shell import quoted
 
 _NEED_THE_WORKER = (Check.CLUSTER_IP, Check.DNS, Check.EXISTING, Check.MTU)
 """Checks that send traffic to other nodes' pods, and so must fail if that path is broken."""
@@ -42,9 +41,9 @@ class Flows:
 def traffic_lines(layout: Participants, traffic: TrafficResults) -> Iterator[CheckLine]:
     """Yield a line for each check of traffic, or only one if the pods did not run."""
     if traffic.problem:
-        yield CheckLine(
-            Check.PODS, CheckResult.FAILED, f"{traffic.problem} See `dpu-operator explain {quoted(layout.host)}`."
-        )
+        # `status` and `explain` quote this line, so it must not refer back to them.
+        advice = f"Check the log of ovnkube on the DPU of {layout.host}, and on that host."
+        yield CheckLine(Check.PODS, CheckResult.FAILED, f"{traffic.problem} {advice}")
         return
     yield CheckLine(Check.PODS, CheckResult.OK, f"Pods on {layout.host} start and get an address.")
     failed = {check for check, result in traffic.results.items() if "error" in result}

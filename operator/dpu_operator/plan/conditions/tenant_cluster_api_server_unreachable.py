@@ -5,12 +5,13 @@ import datetime as dt
 from dpu_operator.model.clusters import LinkState, TenantCluster, TenantLink
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
+from dpu_operator.model.shell import ADD_TENANT
 
 TYPE = "TenantClusterApiServerUnreachable"
 """True if the tenant's API server does not respond. Unlike most conditions, it is False when all is healthy."""
 _CA = (
-    "put a kubeconfig with the CA that signed the server's certificate (certificate-authority-data) into the Secret of "
-    "spec.kubeConfigFile"
+    f"run {ADD_TENANT}, or put a kubeconfig with the CA that signed the server's certificate "
+    "(certificate-authority-data) into the Secret of spec.kubeConfigFile"
 )
 _CERTIFICATE_ADVICE = {
     "issuer certificate": _CA,

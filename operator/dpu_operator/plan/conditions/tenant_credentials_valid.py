@@ -17,6 +17,7 @@ from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
+from dpu_operator.model.shell import ADD_TENANT
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import node_user, uses_certificates
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
@@ -29,6 +30,8 @@ within 30 days. For a credential that lasts less than 300 days, it means within 
 tokens of the accounts that `add-tenant` and `tenant-rbac` create, that rule applies below 60 days. It is also False
 if the last step of shutting a DPU out is overdue."""
 TENANT_RBAC = "`dpu-operator tenant-rbac`"
+_REPLACE = f"Run {ADD_TENANT}, or put a new kubeconfig of the same account into the Secret"
+"""A user of `add-tenant` has never made a kubeconfig, and might put the administrator's own there."""
 _LONGEST_NAME = 253
 WARN = dt.timedelta(days=30)
 """How long before a credential expires the warning starts."""
@@ -105,9 +108,7 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
         return unusable
     what = f"The {tenant.credential.what or 'credential'} in Secret {infra.namespace}/{name}"
     if tenant.link.state is LinkState.REFUSED:
-        return _invalid(
-            Reason.UNAUTHORIZED, f"{what} is rejected by the tenant's API server. Put a new kubeconfig into it."
-        )
+        return _invalid(Reason.UNAUTHORIZED, f"{what} is rejected by the tenant's API server. {_REPLACE}.")
     # If the operator's own kubeconfig fails too, TenantClusterApiServerUnreachable has the cause.
     if infra.dpu_permissions.accepted is False or (
         infra.dpu_permissions.untrusted and tenant.link.state is LinkState.UP
@@ -154,11 +155,11 @@ def _rejected(secret: str, allowed: DpuPermissions) -> Condition:
         return _invalid(
             Reason.SERVER_NOT_TRUSTED,
             f"The DPUs' kubeconfig in {secret} does not trust the tenant's API server ({allowed.untrusted}). "
-            "Put a new kubeconfig into it, with the tenant's current CA.",
+            f"{_REPLACE}, with the tenant's current CA.",
         )
     return _invalid(
         Reason.UNAUTHORIZED,
-        f"The DPUs' credential in {secret} is rejected by the tenant's API server. Put a new kubeconfig into it.",
+        f"The DPUs' credential in {secret} is rejected by the tenant's API server. {_REPLACE}.",
     )
 
 
@@ -225,7 +226,7 @@ def _check_usable(secret: str, credential: Credential, now: dt.datetime) -> Cond
             )
     if credential.expires is not None and credential.expires <= now:
         what = f"The {credential.what or 'credential'} in {secret}"
-        return _invalid(Reason.EXPIRED, f"{what} expired on {_date(credential.expires)}. Put a new kubeconfig into it.")
+        return _invalid(Reason.EXPIRED, f"{what} expired on {_date(credential.expires)}. {_REPLACE}.")
     return None
 
 
@@ -237,8 +238,7 @@ def _check_expiry(infra: InfraCluster, secret: str, credential: Credential) -> C
     warn = warning_time(credential)
     if warn is None or warn > infra.now:
         return None
-    remedy = "Before that, run `dpu-operator add-tenant`, or put a new kubeconfig into it."
-    return _invalid(Reason.EXPIRES_SOON, f"{expires}. {remedy}")
+    return _invalid(Reason.EXPIRES_SOON, f"{expires}. {_REPLACE} before then.")
 
 
 def _check_denials(tenant: TenantCluster, method: IdentityMethod, now: dt.datetime) -> Condition | None:

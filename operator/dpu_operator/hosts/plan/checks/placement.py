@@ -20,6 +20,8 @@ from dpu_operator.plan.nodes import spare_nodes
 from dpu_operator.plan.nodes.host_label import hosts_command
 
 EVERY_WORKLOAD = "all"
+_PATCHABLE = ("deployment", "statefulset", "daemonset", "cronjob")
+"""The kinds that `hosts workload` accepts."""
 _ADD_WORKER = "Add a worker without a DPU on which it can run."
 
 
@@ -137,15 +139,15 @@ def _remedy(risk: Risk) -> str:
     if text_at(risk.replica.pod, "spec", "nodeName"):
         return "Remove the nodeName from its template, or replace it by a node selector."
     if not risk.replica.works_on_workers:
-        return (
-            "Make room on a host that a DPU serves, or remove its virtual function: by its namespace's label, or with "
-            f"{hosts_command(f'workload {quoted(risk.workload)} --undo')}."
-        )
+        undo = hosts_command(f"workload {quoted(risk.workload)} --undo")
+        directly = f"with {undo}" if _kind(risk.workload) in _PATCHABLE else "from its pods' resources"
+        how = f"by its namespace's label, or {directly}"
+        return f"Make room on a host that a DPU serves, or remove its virtual function: {how}."
     return f"{_prepare(risk)} Or make room for it on a worker without a DPU."
 
 
 def _prepare(risk: Risk) -> str:
-    if _kind(risk.workload) in ("deployment", "statefulset", "daemonset", "cronjob"):
+    if _kind(risk.workload) in _PATCHABLE:
         return f"{hosts_command(f'workload {quoted(risk.workload)}')} prepares it for hosts."
     return "Prepare its pods for hosts, as docs/workloads.md describes."
 

@@ -88,13 +88,13 @@ VALIDITY = {
         valid(link=REFUSED),
         Truth.FALSE,
         "Unauthorized",
-        "is rejected by the tenant's API server. Put a new",
+        "is rejected by the tenant's API server. Run `dpu-operator add-tenant",
     ),
     "expired": (
         valid(dataclasses.replace(GOOD, expires=NOW)),
         Truth.FALSE,
         "Expired",
-        "expired on 2026-11-24 at 12:00 UTC. Put",
+        "expired on 2026-11-24 at 12:00 UTC. Run `dpu-operator add-tenant",
     ),
     "expired and therefore rejected": (
         valid(dataclasses.replace(GOOD, expires=NOW - DAY), REFUSED),

@@ -301,6 +301,14 @@ def test_take_back_needs_another_served_host(world, command):
     )
 
 
+def test_replica_set_gets_no_command_that_rejects_it(world, command):
+    command.confirmed("hand-over", HOST, code=0)
+    world.tenant.put(workload(REPLICA_SET, **prepared()))
+    world.tenant.put(replica("web-0", HOST, **prepared()))
+    err = command.confirmed("take-back", HOST, code=3).err
+    assert ("shop/replicaset/" in err, "from its pods' resources" in err, "--undo" in err) == (True, True, False)
+
+
 @pytest.mark.exhaustive
 def test_patch_without_the_node_selector_is_reported(world, command):
     command.confirmed("hand-over", *HOSTS[:2], code=0)
