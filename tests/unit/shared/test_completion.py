@@ -39,6 +39,7 @@ def completed(capsys, line, cwd=".", setup=""):
                 "check",
                 "status",
                 "explain",
+                "version",
                 "gather",
                 "add-tenant",
                 "verify",
