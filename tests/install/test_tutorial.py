@@ -28,7 +28,8 @@ from tools.programs.waiting import eventually
 __all__ = ["reader", "stage"]
 
 END = "--- end of a block ---"
-ERASE_LINE = "\x1b[2K"
+ERASE_VIEW = "\x1b[J"
+"""What `console.erase` writes last. Only the text after it stays on the screen."""
 BOTH_CLUSTERS = "export KUBECONFIG="
 
 
@@ -111,7 +112,7 @@ def follow(shell, part):
 def follow_on_a_terminal(shell, command, shown):
     """Compare what a command leaves on the screen."""
     written = shell.on_terminal(command)
-    screen = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", written.rpartition(ERASE_LINE)[2])
+    screen = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", written.rpartition(ERASE_VIEW)[2])
     assert matches(shown, screen), f"{command}\nshows:{screen}"
 
 
