@@ -98,7 +98,7 @@ def test_documented_lifecycle_from_install_to_removal(stage, reader):
         reader.skip_block(fragment, "test_releases.py rolls back to earlier releases, and removes everything")
     for fragment in ("kubectl annotate node dpu-0 dpu-1", "kubectl delete crd"):
         reader.skip_block(fragment, "test_releases.py removes everything")
-    reader.skip_block("condition=HostsRolledOut", "test_topic_pages.py takes a host back with the same block")
+    reader.skip_block("--wait --timeout 12h", "test_topic_pages.py takes a host back with the same block")
     assert [text for _, text in reader.left] == []
 
 
@@ -201,7 +201,8 @@ def upgrade_the_tenant(stage, reader):
 def drain_hosts(stage, reader):
     reader.add_fields("drainHosts: Enabled")
     reader.run_block("--maintenance")
-    reader.run_block("tenant-1.yaml\nkubectl wait okc/cluster -n tenant-1 --for=condition=DrainGateReady")
+    reader.run_block("--wait --timeout 10m")
+    assert stage.conditions()["DrainGateReady"]["status"] == "True"
     stage.wait_condition("HostDrainProceeds", "True")
     columns = "custom-columns='NODE:"
     assert "No DPU is about to go down." in reader.run_block(columns)

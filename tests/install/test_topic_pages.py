@@ -73,7 +73,8 @@ def test_taints_are_turned_on_and_removed_by_hand(stage, topics):
     page.add_fields("spec:\n  maintenance:\n    taintHosts: Enabled")
     page.add_fields("evictAfterSeconds")
     page.run_block(ADD_TENANT)
-    page.run_block("condition=HostTaintsApplied")
+    page.run_block("--wait")
+    assert stage.conditions()["HostTaintsApplied"]["status"] == "True"
     taints = [{"key": "dpu.openshift.io/unserved", "effect": "NoSchedule"}]
     stage.lab.tenant.admin.patch("v1/Node", "dpu-host-0", {"spec": {"taints": taints}})
     assert "untainted" in page.run_block("taint node")
@@ -124,7 +125,7 @@ def hand_over_from_a_file(topics):
     for step in ("patch sriovoperatorconfig", "hosts manifests", "apply --server-side"):
         topics.run_block(step)
     assert "dpu-host-1  HandOver  It would be drained" in topics.run_block("hosts preview")
-    topics.run_block("kubectl wait", **{"12h": "8m"})
+    topics.run_block("--wait", **{"12h": "8m"})
     watch = topics.skip_block("hosts list", "it does not end")
     assert topics.shell.watch(watch.strip(), until="2 Served").count("  Served") == 2
 
@@ -136,7 +137,7 @@ def add_a_host(stage, topics):
     resource = yaml.safe_load(file.read_text())
     resource["spec"]["hosts"]["names"].append("dpu-host-2")
     file.write_text(yaml.safe_dump(resource))
-    topics.run_block("kubectl wait", **{"12h": "8m"})
+    topics.run_block("--wait", **{"12h": "8m"})
     assert host_state(stage, "dpu-host-2") == "HandedOver"
     stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready", timeout=120)
     assert topics.run_block("dpu-operator status").count(" Ready ") == 2 * len(DPUS)
@@ -145,7 +146,7 @@ def add_a_host(stage, topics):
 
 def take_a_host_back(stage, topics):
     topics.add_fields("takeBack")
-    topics.run_block("kubectl wait", **{"12h": "8m"})
+    topics.run_block("--wait", **{"12h": "8m"})
     assert host_state(stage, "dpu-host-1") == "TakenBack"
 
 
