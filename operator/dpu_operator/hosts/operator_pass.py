@@ -96,7 +96,11 @@ class PassRunner:
             await self._clusters.rest()
         messages = {name: " ".join(each.lines) for (name, _), each in self._transitions.items() if each.lines}
         checks = {**needed.drift, **self._checked}
-        return PassResult(checks, messages | waits, failed, unwritten=unwritten, settings=found.settings)
+        steps = ((each.name, each.next_step) for each in self._transitions.values())
+        blocked = frozenset(name for name, step in steps if isinstance(step, Wait) and step.needs_administrator)
+        return PassResult(
+            checks, messages | waits, failed, unwritten=unwritten, settings=found.settings, blocked=blocked
+        )
 
     async def aclose(self) -> None:
         await map_concurrently(Transition.aclose, self._transitions.values())

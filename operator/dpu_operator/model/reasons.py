@@ -506,6 +506,8 @@ class Reason(enum.StrEnum):
         "[add the host](add-host.md), or remove it from `spec.hosts`")
     HOST_NOT_FOUND = ("HostNotFound", Course.PLANNED,
         "for a single host: a name in `spec.hosts` is not a node of the tenant", "correct it, or let the host join")
+    HOST_BLOCKED = ("HostBlocked", Course.PERSISTENT,
+        "for a single host: its hand-over or take-back has begun, and waits for you", "follow the message")
     NOT_SELECTED = ("NotSelected", Course.PLANNED,
         "only in commands: `spec.hosts` does not select a host", "add it to `spec.hosts.names` to hand it over")
     MOVED_BY_COMMAND = ("MovedByCommand", Course.PLANNED,

@@ -155,7 +155,8 @@ def _reboot(host: HostState, dpu: ServingDpu, unprepared: Iterable[Wait]) -> Ite
     if not host.has_left_own_network:
         # The drain may have taken hours since the checks.
         yield from _wait_for_dpu(dpu)
-        yield from (Wait("you to correct a pool", change) for change in machine_config.unwanted_changes(host, POOL))
+        for change in machine_config.unwanted_changes(host, POOL):
+            yield Wait("you to correct a pool", change, needs_administrator=True)
         yield from pool_limit.wait_to_join(host, POOL)
         yield from unprepared
     yield from machine_config.reboot_into(host, POOL, "without Open vSwitch")

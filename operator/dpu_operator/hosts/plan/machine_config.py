@@ -102,12 +102,14 @@ def wait_for_pool(host: HostState, name: str) -> Iterator[Wait]:
         yield Wait(
             f"the machine-config-operator to render MachineConfigPool {name}",
             f"It is RenderDegraded{quoted(error)}." if error else "",
+            needs_administrator=bool(error),
         )
     elif (layers := layering.find(host.side, pool)).awaits_build:
         error = quoted(text_at(layers.failure, "message"))
         yield Wait(
             f"the OS image of MachineConfigPool {name} to be built",
             f"MachineOSBuild {name_of(layers.build)} has failed{error}." if layers.failure else "",
+            needs_administrator=bool(layers.failure),
         )
 
 
@@ -131,7 +133,8 @@ def wait_for_daemon(host: HostState) -> Wait:
     _, desired, state = pool_state.machine_state(host.node)
     subject = f"the machine-config-daemon to update and reboot {host.name} ({desired})"
     if error := pool_state.trouble(host.node):
-        return Wait(subject, f"{error} Read that daemon's log in the namespace openshift-machine-config-operator.")
+        detail = f"{error} Read that daemon's log in the namespace openshift-machine-config-operator."
+        return Wait(subject, detail, needs_administrator=True)
     if host.kubelet_is_silent:
         return Wait(subject, f"{node_status(host)} If this lasts longer than a reboot, check the host's console.")
     return Wait(subject, "It is working." if state == "Working" else "It has not started yet.")

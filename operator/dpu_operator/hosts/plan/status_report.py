@@ -44,6 +44,8 @@ class PassResult:
     """Why hosts can't be admitted or prepared."""
     settings: HostsSettings | None = None
     """Those of the pass. After an edit, its checks hold no host back until they are repeated."""
+    blocked: frozenset[str] = frozenset()
+    """The hosts whose next step waits for an administrator."""
 
     def apply(self, move: Move) -> Move:
         """Return a move with its message, and held back if a check that concerns only this host has not passed."""
@@ -119,6 +121,8 @@ class StatusBuilder:
         """Return why a host is still pending."""
         if move.failure:
             return Reason.HOST_MOVE_FAILED
+        if move.under_way and move.host in self.findings.blocked:
+            return Reason.HOST_BLOCKED
         if not move.exists:
             return Reason.HOST_NOT_FOUND
         if move.held and move.held is not MOVING[move.direction]:

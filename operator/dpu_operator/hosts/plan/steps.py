@@ -64,6 +64,8 @@ class Wait:
     """That component's own status or error, and what to do about it."""
     for_slot: bool = False
     """Whether only other nodes are in the way. That time does not count towards `spec.hosts.timeoutSeconds`."""
+    needs_administrator: bool = False
+    """Whether it is known not to end on its own."""
 
     @property
     def message(self) -> str:

@@ -29,7 +29,8 @@ def drain(host: HostState) -> Iterator[Step]:
     unmount volumes. A DaemonSet's pod with a pod network must still go, because it would get none after the reboot.
     """
     if unmanaged := unmanaged_pods(host):
-        yield Wait(f"you to delete {list_pods(unmanaged)}", "A pod without a controller would not be recreated.")
+        detail = "A pod without a controller would not be recreated."
+        yield Wait(f"you to delete {list_pods(unmanaged)}", detail, needs_administrator=True)
     yield from _evict(host, workload_pods(host), "")
     kept_off = [pod for pod in daemon_set_pods(host) if has_pod_network(pod) and not tolerates_taint(pod)]
     # A kubelet that is not Ready may never finish the termination.

@@ -19,6 +19,7 @@ _OF_ROLLOUT: dict[str, str] = {
     Reason.HOST_CORDONED: "Host is cordoned",
     Reason.HOST_AWAITS_DPU: "Host waits for this DPU",
     Reason.HOST_CHECK_FAILED: "Host failed a check",
+    Reason.HOST_BLOCKED: "Host waits for you",
     Reason.HOSTS_PAUSED: "Rollout is paused",
     Reason.HANDING_OVER: "Handing over",
     Reason.TAKING_BACK: "Taking back",

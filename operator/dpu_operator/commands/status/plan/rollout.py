@@ -61,6 +61,8 @@ class RolloutFacts:
         if reason == Reason.HOST_MOVE_FAILED:
             remedy = f"Fix the cause. To try again, set spec.hosts.attempt to {self._settings.attempt + 1}."
             return Fact(Subject.ROLLOUT, State.UNHEALTHY, f"{subject} has failed. {detail}", reason, remedy)
+        if reason == Reason.HOST_BLOCKED:
+            return Fact(Subject.ROLLOUT, State.UNHEALTHY, f"{subject} is blocked. {detail}", reason, optional=True)
         if reason == MOVING[direction] and detail:
             return Fact(Subject.ROLLOUT, State.CHANGING, f"{host}: {detail}", reason, optional=True)
         if reason == MOVING[direction]:

@@ -9,7 +9,7 @@ The first row that applies is the verdict:
 | unknown | the status is about an earlier generation, so none of its problems may be true any longer |
 | blocked | a condition reports a lasting problem |
 | interrupted | this command can't read the tenant |
-| blocked | a DPU or host is unhealthy, or a host of `spec.hosts` does not exist or is cordoned |
+| blocked | a DPU or host is unhealthy, or a host of `spec.hosts` does not exist, is cordoned, or waits for an administrator |
 | in progress | something changes without help |
 | unknown | evidence is missing, such as an agent's first report |
 | blocked | what remains would not end: a host that is held back, a pause, or a warning |
@@ -129,9 +129,9 @@ def _blockers(tenant: TenantStatus, lasting: Sequence[Trouble]) -> list[str]:
     facts = [fact for fact in _causes(tenant, State.UNHEALTHY) if fact.reason not in tolerated]
     with_record = {record.host for record in tenant.records if record.needs_administrator}
     for host, fact in tenant.pending.items():
-        has_failed = fact.state is State.UNHEALTHY and host not in with_record
+        is_stuck = fact.state is State.UNHEALTHY and host not in with_record
         is_reported = fact.reason == Reason.HOST_CHECK_FAILED and any(each.reason == fact.reason for each in lasting)
-        if has_failed or is_reported or (rollout.is_held(fact) and fact.reason in _HELD_BY_PEOPLE):
+        if is_stuck or is_reported or (rollout.is_held(fact) and fact.reason in _HELD_BY_PEOPLE):
             facts.append(fact)
     covered = {fact.reason for fact in facts}
     if covered.intersection(rollout.FAILURES):

@@ -70,6 +70,7 @@ BLOCKERS = {
     "It has no card.": failed_check,
     "No cable.": lambda site: site.agent("Degraded", "No cable."),
     "It has expired.": lambda site: site.condition("TenantCredentialsValid", "False", "Expired", "It has expired."),
+    "Delete the pod.": lambda site: site.rollout("HandingOver", (HOST, "HostBlocked", "Delete the pod.")),
     "It timed out.": lambda site: site.rollout("HostMoveFailed", (HOST, "HostMoveFailed", "It timed out.")),
 }
 LAST_PROBLEMS = {

@@ -6,7 +6,7 @@ from dpu_operator.hosts.plan import impersonation
 from dpu_operator.hosts.plan.names import HOSTS_REF, SRIOV_CONFIG_REF
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, KUBELET_CONFIG, NETWORK_STATE, NODE, SRIOV_POLICY
-from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.objects import HOST_LABEL, ref_of
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
 from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILURE, MOVED_BY, PROGRESS, SINCE, UNVERIFIED, WARNINGS
@@ -123,6 +123,20 @@ async def test_cordoned_host_waits_and_the_others_proceed(world, operator):
     world.spec(FIRST, unschedulable=None)
     await operator.reaches("HostsMoved")
     world.assert_served()
+
+
+async def test_step_that_waits_for_an_administrator_is_blocked(world, operator):
+    def reasons():
+        return [each["reason"] for each in operator.status["pending"]]
+
+    await operator.until(lambda: operator.hosts.update(names=[FIRST]) or world.states()[0] == MOVING)
+    assert reasons() == ["HandingOver"]
+    bare = pod("bare", owner=None)
+    world.tenant.put(bare)
+    await operator.until(lambda: reasons() == ["HostBlocked"])
+    assert (operator.reason, "you to delete pod shop/bare" in operator.pending()[FIRST]) == ("HandingOver", True)
+    await world.tenant.delete(ref_of(bare))
+    await operator.until(lambda: reasons() == ["HandingOver"])
 
 
 async def test_waiting_for_a_slot_is_no_failure(world, operator):
