@@ -23,8 +23,10 @@ def test_status_lists_dpus_and_explain_finds_cause(stage, capsys):
     assert [line.split()[:5] for line in out.splitlines()[1:]] == [
         ["tenant-1/cluster", dpu, f"dpu-host-{index}", "Ready", "Ready"] for index, dpu in enumerate(DPUS)
     ]
+    assert run_command(stage, capsys, "-n", "tenant-1", "status", "--wait", "--timeout", "1m") == (0, out)
     faults.set_node_ready(stage.lab.infra.admin, DPUS[1], ready=False)
     try:
+        assert run_command(stage, capsys, "status", "--wait", "--timeout", "1s")[0] == 4
         code, out = run_command(stage, capsys, "status", "--unwell", "-o", "json")
         assert code == 3
         assert [each["dpu"] for each in json.loads(out)["dpus"]] == [DPUS[1]]

@@ -9,7 +9,7 @@ The first row that applies is the verdict:
 | unknown | the status is about an earlier generation, so none of its problems may be true any longer |
 | blocked | a condition reports a lasting problem |
 | interrupted | this command can't read the tenant |
-| blocked | a DPU or host is unhealthy, or a host of `spec.hosts` does not exist, is cordoned, or waits for an administrator |
+| blocked | a DPU or host is unhealthy, or a host of `spec.hosts` is missing, cordoned or blocked |
 | in progress | something changes without help |
 | unknown | evidence is missing, such as an agent's first report |
 | blocked | what remains would not end: a host that is held back, a pause, or a warning |
