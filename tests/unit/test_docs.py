@@ -119,6 +119,7 @@ def test_no_document_names_a_machine_or_a_registry(path):
 def test_files_that_the_documents_name_exist():
     """Check paths in backticks that start with a repository directory. `…/x` means `x` in the operator's package."""
     folders = {entry.name for entry in ROOT.iterdir() if entry.is_dir() and not entry.name.startswith(".")}
+    folders.discard("dist")  # not in the repository: each target that has run leaves its own files there
     for path in PAGES:
         for name in code_spans(path.read_text()):
             full = name.replace("…", "operator/dpu_operator")
