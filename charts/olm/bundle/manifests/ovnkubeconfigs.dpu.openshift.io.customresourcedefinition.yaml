@@ -189,6 +189,16 @@ spec:
                 - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                   message: 'tenantNamespace must be the name of a namespace: write lower-case letters, digits and ''-'' only,
                     or leave the field out for openshift-ovn-kubernetes.'
+              kubeletKubeConfig:
+                type: string
+                maxLength: 255
+                description: kubeletKubeConfig is the path of the kubelet's kubeconfig on the DPUs, with which the agent reports
+                  on its Node, at most 255 characters. If it is omitted, the agent tries the paths of OpenShift, kubeadm,
+                  k3s and RKE2. It applies only if the agent runs in a DaemonSet.
+                x-kubernetes-validations:
+                - rule: self.matches('^(/[A-Za-z0-9._-]+)+$')
+                  message: 'kubeletKubeConfig must be an absolute path: write letters, digits, ''.'', ''_'', ''-'' and ''/''
+                    only, as in /data/kubelet.conf.'
               hostConfig:
                 type: object
                 default: {}

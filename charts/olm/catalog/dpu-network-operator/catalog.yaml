@@ -131,6 +131,14 @@ properties:
           - urn:alm:descriptor:com.tectonic.ui:advanced
           description: tenantNamespace is the namespace of OVN-Kubernetes in the tenant cluster, at most 63 characters. The
             default is openshift-ovn-kubernetes.
+        - path: kubeletKubeConfig
+          displayName: Kubeconfig of the DPUs' kubelet
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:text
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: kubeletKubeConfig is the path of the kubelet's kubeconfig on the DPUs, with which the agent reports
+            on its Node, at most 255 characters. If it is omitted, the agent tries the paths of OpenShift, kubeadm, k3s and
+            RKE2. It applies only if the agent runs in a DaemonSet.
         - path: hostConfig.bridge
           displayName: Bridge
           x-descriptors:
