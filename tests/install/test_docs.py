@@ -71,9 +71,9 @@ def stage(site):
 def reader(site, stage, tmp_path):
     """A reader with the files that the docs assume: one from the tenant's administrator, the others from a registry."""
     (tmp_path / "tenant-admin.kubeconfig").write_text(stage.lab.tenant.admin_kubeconfig.read_text())
-    for program in ("dpu-operator", "dpu-agent"):
-        (tmp_path / f"{program}.digest").write_text("sha256:" + "a9" * 32)
-    return Reader(Shell(site.helm, tmp_path), elsewhere=("### By OLM", *OF_0_3_0))
+    shell = Shell(site.helm, tmp_path)
+    shell.record_push()
+    return Reader(shell, elsewhere=("### By OLM", *OF_0_3_0))
 
 
 @pytest.mark.timeout(1800)
@@ -98,7 +98,7 @@ def test_documented_lifecycle_from_install_to_removal(stage, reader):
         reader.skip_block(fragment, "test_releases.py rolls back to earlier releases, and removes everything")
     for fragment in ("kubectl annotate node dpu-0 dpu-1", "kubectl delete crd"):
         reader.skip_block(fragment, "test_releases.py removes everything")
-    reader.skip_block("condition=HostsRolledOut", "test_topic_pages.py takes a host back with the same block")
+    reader.skip_block("--wait --timeout 12h", "test_topic_pages.py takes a host back with the same block")
     assert [text for _, text in reader.left] == []
 
 
@@ -107,7 +107,8 @@ def install_the_operator(stage, reader):
     reader.run_block("kind: MachineConfigPool")
     reader.run_block("kubectl label node dpu-0")
     stage.lab.wait_pool()
-    reader.skip_block("make images", "tests/images builds and pushes them, with registries for that")
+    for fragment in ("make push", "make images"):
+        reader.skip_block(fragment, "tests/images builds and pushes them, with registries for that")
     for fragment in ("cosign sign", "cosign verify "):
         reader.skip_block(fragment, "tests/images signs and verifies them")
     reader.run_block("helm install dpu-network-operator")
@@ -201,7 +202,8 @@ def upgrade_the_tenant(stage, reader):
 def drain_hosts(stage, reader):
     reader.add_fields("drainHosts: Enabled")
     reader.run_block("--maintenance")
-    reader.run_block("tenant-1.yaml\nkubectl wait okc/cluster -n tenant-1 --for=condition=DrainGateReady")
+    reader.run_block("--wait --timeout 10m")
+    assert stage.conditions()["DrainGateReady"]["status"] == "True"
     stage.wait_condition("HostDrainProceeds", "True")
     columns = "custom-columns='NODE:"
     assert "No DPU is about to go down." in reader.run_block(columns)

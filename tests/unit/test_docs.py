@@ -119,6 +119,7 @@ def test_no_document_names_a_machine_or_a_registry(path):
 def test_files_that_the_documents_name_exist():
     """Check paths in backticks that start with a repository directory. `…/x` means `x` in the operator's package."""
     folders = {entry.name for entry in ROOT.iterdir() if entry.is_dir() and not entry.name.startswith(".")}
+    folders.discard("dist")  # not in the repository: each target that has run leaves its own files there
     for path in PAGES:
         for name in code_spans(path.read_text()):
             full = name.replace("…", "operator/dpu_operator")
@@ -179,6 +180,7 @@ def test_every_dpu_operator_command_that_is_shown_parses():
         *(
             "run",
             "render",
+            "init",
             "check",
             "status",
             "explain",
@@ -189,6 +191,7 @@ def test_every_dpu_operator_command_that_is_shown_parses():
             "hosts",
             "delete-all",
             "completion",
+            "version",
         )
     }
     for arguments in shown:
@@ -219,8 +222,16 @@ def test_every_dpu_agent_command_that_is_shown_parses():
 
 
 def test_tutorial_builds_the_images_as_the_tested_page_does():
-    (build,) = blocks(section(page("tutorial.md"), "### Build the images"))
+    _, build = blocks(section(page("tutorial.md"), "## Step 1: Install the command, and build the images"))
     assert build in blocks(page("install.md"))
+
+
+def test_tutorial_takes_as_many_commands_as_it_promises():
+    text = page("tutorial.md")
+    steps = blocks(text[text.index("## Step 1") : text.index("## If a step does not finish")])
+    script = "".join(commands for language, commands in steps if language == "sh")
+    assert len(re.sub(r"(?s)<<EOF.*?\nEOF", "", script).splitlines()) == 11
+    assert "takes eleven commands" in text
 
 
 # -- the API --------------------------------------------------------------------------------------------------------
@@ -349,8 +360,13 @@ FOLLOWED_BY = {
     "quickstart.md": "lab/test_quickstart.py",
     "agent-console.md": "dpu/test_agent_console.py",
     "bond-ports.md": "dpu/test_uplinks.py",
+    "one-card.md": "dpu/test_stock_card.py",
 }
-NOT_FOLLOWED = {"testing.md": "it runs the tests", "firmware.md": "it needs a card"}
+NOT_FOLLOWED = {
+    "testing.md": "it runs the tests",
+    "firmware.md": "it needs a card",
+    "prepare-dpu.md": "it needs a card",
+}
 
 
 def test_every_page_with_commands_has_a_test_that_follows_it():

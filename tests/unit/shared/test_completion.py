@@ -35,9 +35,11 @@ def completed(capsys, line, cwd=".", setup=""):
             {
                 "run",
                 "render",
+                "init",
                 "check",
                 "status",
                 "explain",
+                "version",
                 "gather",
                 "add-tenant",
                 "verify",

@@ -18,6 +18,7 @@ COMMANDS = {
     "explain": ("dpu-0",),
     "gather": ("--dest", "gathered"),
     "delete-all": (),
+    "init": ("dpu-0=dpu-host-0",),
     "check": ("-f", CONFIG),
     "tenant-rbac": ("-f", CONFIG),
     "hosts": ("prepare", "-f", CONFIG, "--tenant-kubeconfig", "first"),
@@ -95,7 +96,7 @@ def test_empty_value_is_rejected_before_any_request(command, option, capsys, ser
 @pytest.mark.parametrize("command", ["status", "gather"])
 def test_empty_tenant_is_rejected(command, capsys, servers):
     code, _, err = run(capsys, command, "--tenant", "")
-    assert (code, "argument --tenant: is empty" in err) == (2, True)
+    assert (code, "argument -n/--namespace/--tenant: is empty" in err) == (2, True)
 
 
 def test_run_uses_the_selected_context(capsys, servers, monkeypatch):
