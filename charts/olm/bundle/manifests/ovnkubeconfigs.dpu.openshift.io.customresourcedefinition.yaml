@@ -563,6 +563,10 @@ spec:
                           type: string
                           maxLength: 63
                           description: action is HandOver or TakeBack.
+                        reason:
+                          type: string
+                          maxLength: 63
+                          description: reason is why it is pending, such as HandingOver, HostCordoned or HostNotFound.
                         message:
                           type: string
                           maxLength: 4096
