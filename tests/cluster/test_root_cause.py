@@ -111,9 +111,9 @@ FAULTS = {
     ),
     "the operator's account is revoked": (
         lab(breakage.break_credential, "revoke"),
-        ("is rejected by the tenant's API server", "Run `dpu-operator add-tenant"),
+        ("is rejected by the tenant's API server", "dpu-operator add-tenant"),
     ),
-    "the credential expires": (lab(breakage.break_credential, "expire"), ("expire", "Run `dpu-operator add-tenant")),
+    "the credential expires": (lab(breakage.break_credential, "expire"), ("expire", "dpu-operator add-tenant")),
     "an update is in progress": (pool("stall"), ("machines of pool dpu run", "updates them one after the other")),
     "the pool is paused": (pool("pause"), ("the pool is paused", "oc patch machineconfigpool dpu")),
     "the pool can't be rendered": (pool("render-fail"), ("could not merge 98-other", "Fix the MachineConfig")),
@@ -136,7 +136,7 @@ FAULTS = {
     ),
     "the kubeconfig points to infra": (infras_own, ("to the infra cluster itself", "Put the kubeconfig of the tenant")),
     "the RoleBinding is missing": (no_binding, ("may not read", "namespace tenant-1", TENANT_ROLE)),
-    "the DPUs' account is revoked": (dpus_revoked, ("The DPUs' credential in Secret", "Run `dpu-operator add-tenant")),
+    "the DPUs' account is revoked": (dpus_revoked, ("The DPUs' credential in Secret", "dpu-operator add-tenant")),
 }
 
 
