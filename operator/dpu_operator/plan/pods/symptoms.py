@@ -123,6 +123,11 @@ SYMPTOMS = (
         "Create the VFs on the host (its SR-IOV operator does so after a boot), then see `dpu-agent status` on that "
         "DPU",
     ),
+    _host(
+        r"failed to check existing management port.*Link not found",
+        "ovnkube has found the management port of an earlier boot of {node}",
+        "Wait for its next start, because it has removed that port",
+    ),
     _failure(
         rf"{CHASSIS_ID} cannot be changed once set",
         f"ovnkube started with a chassis ID other than that of {{node}} ({CHASSIS_ID}), which the tenant rejects",

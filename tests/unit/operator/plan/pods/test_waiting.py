@@ -230,6 +230,10 @@ KNOWN = {
     "vf representor for pfID: 0, vfIndex: 7 not found": ("WaitingForHost", "has no representor"),  # 4.21 and 4.22
     "vf representor for pfID:0,vfIndex:7 not found": ("WaitingForHost", "has no representor"),  # 4.20
     (
+        "failed to check existing management port: failed to lookup management port representor interface "
+        "ovn-k8s-mp0 for network default: Link not found"
+    ): ("WaitingForHost", "earlier boot"),
+    (
         "Can't find neither renamed management port ovn-k8s-mp0 nor original representor device pf0vf0: "
         "Link not found, inconsistent state, crashing to recover with fresh start"
     ): (
