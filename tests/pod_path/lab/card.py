@@ -53,12 +53,13 @@ def unplug(wire):
 
 
 class Card:
-    """The card of one host. Call `follow_host` often."""
+    """The card of one host. Call `follow_host` and `follow_dpu` often."""
 
     def __init__(self):
         self.has_functions = False
         self._host = None
         self._dpu = None
+        self._indexes_on_dpu = {}
         self._lock = threading.Lock()
         for bridge in ("pf", *(f"vf{index}" for index in range(len(FUNCTIONS)))):
             ip(f"link add {bridge} arp off up type bridge ageing_time 0 mcast_snooping 0")
@@ -68,6 +69,7 @@ class Card:
             _write_dpu_sysfs(_empty_sysfs(node))
             plug(node, PORT_REPRESENTOR, wire="pf-dpu", bridge="pf")
             self._dpu = node
+            self._indexes_on_dpu = {}
 
     def attach_host(self, node):
         with self._lock:
@@ -114,6 +116,24 @@ class Card:
                 if self.has_functions and f"vf{index}-host" not in wires:
                     plug(self._host, f"{PORT}v{index}", wire=f"vf{index}-host", bridge=f"vf{index}")
             self._show_names()
+
+    def follow_dpu(self):
+        """Reopen the port of a netdev that has returned under its name, as the kernel datapath does.
+
+        The datapath in user space keeps its socket on the earlier netdev, and the port looks healthy.
+        """
+        with self._lock:
+            if self._dpu is None:
+                return
+            for name in _MANAGEMENT_PORTS:
+                try:
+                    index = self._dpu.path(f"/sys/{NETDEVS}/{name}/ifindex").read_text()
+                except OSError:
+                    continue
+                if self._indexes_on_dpu.setdefault(name, index) != index:
+                    for kind in ("closed", "system"):
+                        self._dpu.vsctl(f"--if-exists set Interface {name} type={kind}")
+                    self._indexes_on_dpu[name] = index
 
     def _show_names(self):
         sysfs = self._host.path(SYSFS)

@@ -90,6 +90,7 @@ class Site(nodes.Site):
         running.enter_context(repeating(daemons.sync, 2))
         running.enter_context(repeating(self._network_operator.sync, 2))
         running.enter_context(repeating(self._card.follow_host, 0.2))
+        running.enter_context(repeating(self._card.follow_dpu, 0.5))
         self.wait(lambda: all(map(is_ready, self.tenant.list("v1/Pod", NAMESPACE))), "the tenant's ovnkube to be ready")
 
     def run(self, *words):
