@@ -4,9 +4,9 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import yaml
 
 from dpu_operator.hosts.verify import offload, probe_objects
-from tests.cluster.printed_files import follow_comments
 from tests.nodes.site import DPU, HOST, SPACE
 from tests.ovn.probe_pods import name_server
 from tests.pod_path.lab import traffic
@@ -17,7 +17,6 @@ from tests.pod_path.lab.workloads import SHOP
 from tools.lab.hosts import sriov_operator
 from tools.lab.nodes.network import ip
 from tools.lab.stage import CONFIG
-from tools.programs import directories
 from tools.programs.waiting import eventually
 
 pytestmark = pytest.mark.timeout(1800)
@@ -136,7 +135,11 @@ def test_operator_hands_over_verifies_and_takes_back(site):
         site.wait_condition("HostsRolledOut", "True", timeout=600)
 
     site.tenant.apply(sriov_operator.settings())
-    follow_comments(site.lab.tenant, directories.REPOSITORY / "examples/gitops/tenant/hosts.yaml")
+    file = site.shell.folder / "tenant-1.yaml"
+    resource = yaml.safe_load(file.read_text())
+    resource["spec"]["hosts"] = {"names": [HOST], "allowStranded": [traffic.HOSTS_WORKLOAD]}
+    file.write_text(yaml.safe_dump(resource))
+    assert site.run("add-tenant", "--grant-consent", "--yes").returncode == 0
     roll_out(names=[HOST])
     wait_for_cleanup(site)
     traffic.check(site, "after the operator's hand-over")
