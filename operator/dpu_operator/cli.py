@@ -58,7 +58,7 @@ exit codes:
   1    error
   2    invalid command line (unlike dpu-agent, where 2 means that changes are needed)
   3    the command ran, but found a problem, such as a missing prerequisite or an unhealthy DPU
-  4    --timeout expired (status --wait, hosts hand-over and take-back)
+  4    --timeout expired (status --wait, init, hosts hand-over and take-back)
   130  interrupted by Ctrl-C
 """
 

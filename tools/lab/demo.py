@@ -121,7 +121,7 @@ def _run_demo(lab: Lab, stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
         lab.install_dpus()
         lab.credentials.install(nodes=())  # the operator admits the hosts
     steps.say("two clusters are up: infra with three new DPUs, and a tenant whose three hosts are offline behind them")
-    # Simulated pods send no traffic that could be verified.
+    # Simulated pods send no traffic, so a verification would prove nothing.
     start_operator(stage, steps, hooks, hosts={"names": list(HOSTS), "maxUnavailable": 2, "verification": "Disabled"})
 
     steps.show("\n1. One resource selects the hosts. The tenant's administrator consents to their hand-over.")
