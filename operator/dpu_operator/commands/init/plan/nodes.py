@@ -9,6 +9,8 @@ from dpu_operator.model.objects import DPU_LABEL, DPU_TAINT, TENANT_NODE_ANNOTAT
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes.spare_nodes import lasting_taints
 
+_DRAIN_OPTIONS = "--ignore-daemonsets --delete-emptydir-data --timeout=20m"
+
 
 def lacks_taint(node: Obj) -> bool:
     return DPU_TAINT not in lasting_taints(node)
@@ -47,20 +49,16 @@ def label_patch(node: Obj, request: InitRequest) -> Obj:
 
 def commands(dpus: list[Obj], request: InitRequest) -> Iterator[str]:
     """Yield the kubectl commands that have the same effect on the Nodes and their pods."""
-    if untainted := _names([node for node in dpus if lacks_taint(node)]):
-        yield f"kubectl taint node {untainted} {DPU_TAINT}:NoSchedule --overwrite"
+    if untainted := [name_of(node) for node in dpus if lacks_taint(node)]:
+        yield f"kubectl taint node {' '.join(map(quoted, untainted))} {DPU_TAINT}:NoSchedule --overwrite"
     new = [node for node in dpus if DPU_LABEL not in labels_of(node)]
-    if new:
-        yield f"kubectl drain {_names(new)} --ignore-daemonsets --delete-emptydir-data --timeout=20m"
+    if drained := [name_of(node) for node in new]:
+        yield f"kubectl drain {' '.join(map(quoted, drained))} {_DRAIN_OPTIONS}"
     for node in dpus:
         yield f"kubectl delete pods -A --field-selector spec.nodeName={quoted(name_of(node))},spec.hostNetwork=false"
-    if schedulable := _names([node for node in new if not node["spec"].get("unschedulable")]):
-        yield f"kubectl uncordon {schedulable}"
-    if unlabelled := _names([node for node in dpus if missing_labels(node, request)]):
-        yield f"kubectl label node {unlabelled} {quoted(request.role)}= {DPU_LABEL}= --overwrite"
+    if schedulable := [name_of(node) for node in new if not node["spec"].get("unschedulable")]:
+        yield f"kubectl uncordon {' '.join(map(quoted, schedulable))}"
+    if unlabelled := [name_of(node) for node in dpus if missing_labels(node, request)]:
+        yield f"kubectl label node {' '.join(map(quoted, unlabelled))} {quoted(request.role)}= {DPU_LABEL}= --overwrite"
     for dpu in (name_of(node) for node in dpus if not annotated_host(node)):
         yield f"kubectl annotate node {quoted(dpu)} {TENANT_NODE_ANNOTATION}={quoted(request.hosts[dpu])}"
-
-
-def _names(nodes: list[Obj]) -> str:
-    return " ".join(quoted(name_of(node)) for node in nodes)
