@@ -57,4 +57,4 @@ def test_waiting_dpu_reads_like_no_failure(handing_over):
     cells, lines = status._cells(tenant, tenant.records[0]), explain.text(tenant, tenant.records[0])
     assert (cells[3:7], cells[-1].partition(";")[0]) == (("Waiting", "Waiting", "-", "yes"), "nothing")
     assert not [line for line in lines if line.startswith("broken") or "cause:" in line]
-    assert status._trouble_line(tenant).startswith("tenant-1/cluster: waiting for hand-over. ")
+    assert next(status._trouble_lines(tenant)).startswith("tenant-1/cluster: waiting for hand-over. ")
