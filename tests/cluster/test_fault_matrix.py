@@ -24,7 +24,7 @@ from tests.cluster.test_conditions import report
 from tests.cluster.test_root_cause import dpus_revoked
 from tests.unit.agent import worlds
 from tests.unit.cards import card
-from tools.lab.cluster import mco_rules
+from tools.lab.cluster import audit, mco_rules
 from tools.lab.cluster.client import annotations_of, name_of, namespace_of
 from tools.lab.hosts import leases
 from tools.lab.kubelets import faults, simulated_nodes
@@ -286,12 +286,25 @@ def tainting(stage, *, has_leases=True, **maintenance):
     stage.wait_condition("HostTaintsApplied", "True", reason="NoTaint", timeout=90)
     try:
         with leases.LeaseRenewals(infra, tenant, dict(zip(DPUS, HOSTS, strict=True)) if has_leases else {}) as renewals:
+            if has_leases:
+                wait_for_poll_of_leases(stage)
             yield renewals
     finally:
         for pod in tenant.list("v1/Pod", "default"):
             tenant.delete("v1/Pod", name_of(pod), "default", grace=0)
         repair(stage)
         stage.lab.credentials.install()
+
+
+def wait_for_poll_of_leases(stage):
+    """Until its next poll, the operator treats the hosts as having no Leases."""
+    since = audit.now()
+
+    def has_polled():
+        requests = audit.requests(stage.lab.tenant.audit_log, since=since)
+        return any((each.verb, each.resource) == ("list", "leases") for each in requests)
+
+    stage.wait(has_polled, "the operator to read the Leases", 60)
 
 
 def seconds_until(stage, wanted, timeout):
