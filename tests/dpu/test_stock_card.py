@@ -68,7 +68,7 @@ def test_apply_refuses(card):
 def test_commands_print_what_the_page_shows(card):
     for heading in ("## 2. See the card", "## 3. See what the agent would change"):
         (_, command), (_, shown) = blocks(section(page("one-card.md"), heading))
-        # Idle flows expire within seconds, so the host pings meanwhile, as the page asks.
+        # Idle flows expire within seconds, so the host pings meanwhile, as on the page.
         script = f"""ip netns exec host ping -q {WIRE_ADDRESS} >/dev/null &
             {command.replace("sudo ", "")}
             kill $!"""

@@ -33,5 +33,5 @@ def _choose_bridge(observation: Observation) -> str:
         return default
     if uplinks:
         return min(uplinks, key=lambda name: (uplinks[name].functions[0].address, name))
-    # The plan then explains what is wrong with NVIDIA's bridge, instead of asking for a new one.
+    # The plan then explains what is wrong with NVIDIA's bridge, instead of requesting a new one.
     return STOCK_BRIDGE if STOCK_BRIDGE in names else default
