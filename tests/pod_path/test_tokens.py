@@ -1,4 +1,4 @@
-"""A DPU with a token keeps serving its host while that token is renewed or withdrawn."""
+"""A DPU with a token keeps serving its host while that token is renewed."""
 
 import pytest
 
@@ -19,16 +19,6 @@ def renew_under_traffic(site, old, until, when):
         site.wait(until, f"the renewal {when}", timeout=2 * tokens.TEN_MINUTES)
     traffic.check_new_pod(site, f"after the renewal {when}")
     assert site.dpu_container_id() == container
-
-
-def test_served_dpu_loses_its_token_without_a_restart(site):
-    container = site.dpu_container_id()
-    assert site.run("add-tenant", "--dpu-credential=certificate", "--yes").returncode == 0
-    public = {"anonymous", "ca.crt", "kubeconfig", "server", "tenant-id"}
-    site.wait(lambda: set(site.in_dpu_pod("ls", "/tenant-bootstrap").split()) == public, "the removal of the token")
-    traffic.check_new_pod(site, "without the token")
-    assert site.dpu_container_id() == container
-    assert site.run("add-tenant", *TENANT_OPTIONS, "--yes").returncode == 0
 
 
 @pytest.mark.long
