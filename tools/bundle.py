@@ -174,7 +174,8 @@ def deployed(deployment: Object) -> Object:
     It gets its own name and labels. Otherwise OLM would silently take over a Helm release's Deployment in the same
     namespace.
     """
-    own, spec = {"app.kubernetes.io/managed-by": "olm"}, deployment["spec"]
+    own = {"app.kubernetes.io/managed-by": "olm"}
+    spec = deployment["spec"]
     spec["selector"]["matchLabels"] |= own
     spec["template"]["metadata"]["labels"] |= own
     return {"name": f"{name_of(deployment)}-olm", "label": spec["selector"]["matchLabels"], "spec": spec}
@@ -195,7 +196,8 @@ def describe(owned: Object, crd: Object) -> None:
 
 def catalog(csv: Object, address: str) -> dict[str, str]:
     """Return the catalog file (package, channel, and the bundle at `address`), keyed by its path in charts/olm."""
-    spec, meta = csv["spec"], csv["metadata"]
+    spec = csv["spec"]
+    meta = csv["metadata"]
     (owned,) = spec["customresourcedefinitions"]["owned"]
     (icon,) = spec["icon"]
     gvk = {"group": owned["name"].partition(".")[2], "kind": owned["kind"], "version": owned["version"]}

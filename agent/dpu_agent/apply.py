@@ -39,7 +39,8 @@ _RESTART_TIMEOUT = 15.0
 """The same for a restart of ovs-vswitchd, which has to reopen every port."""
 _RENAME_SECONDS = 0.5
 """How long udev gets for new representors before the first attempt to verify a mode change."""
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 0.5
+_FIRST_PAUSE = 0.05
+_LONGEST_PAUSE = 0.5
 _PORT_STEPS = (AddPort, MovePort, RecreatePort, RemovePort, NameUplink, ReleaseNetdev, KeepPortNumber, RecordHostMac)
 _BRIDGE_STEPS = (SetLink, InstallHostPortService, PurgeFlows, ReattachBond, *_PORT_STEPS)
 _OVS_STEPS = (SetOffload, RestartVswitchd, PurgeFlows, *_PORT_STEPS)

@@ -115,7 +115,8 @@ def read_card(machine: Machine, observation: Observation) -> "CardReadings":
     """Read the firmware, health and link speeds of the observed card."""
     from dpu_agent.model.telemetry import CardReadings  # noqa: PLC0415 - the early stage does not need it
 
-    collector, card = _Collector(), machine.card
+    collector = _Collector()
+    card = machine.card
     functions = []
     for address in (function.address for function in observation.functions if function.driver):
         # Health comes first: the kernel has it in memory, while the versions need working firmware.

@@ -65,7 +65,8 @@ def below(root: Path, path: str) -> Path:
 
     """
     waiting = [*reversed(PurePosixPath(path).parts)]
-    found, followed = root, 0
+    found = root
+    followed = 0
     while waiting:
         part = waiting.pop()
         if part in ("/", "//"):

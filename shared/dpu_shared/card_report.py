@@ -179,7 +179,9 @@ def parse(text: str) -> CardReport | None:
         return None
     try:
         document = json.loads(text)
-        uplink, flows, of_host = document["uplink"], document["flows"], document.get("hostFlows")
+        uplink = document["uplink"]
+        flows = document["flows"]
+        of_host = document.get("hostFlows")
         return CardReport(
             uplink=None if uplink is None else _link(uplink),
             ports=tuple(map(_link, _items(document["ports"]))),

@@ -30,7 +30,8 @@ examples:
 
 def from_command(action: argparse.Action, program: str, kind: str) -> None:
     """Complete an argument with the names that the program prints. They must contain nothing that a shell expands."""
-    function, command = f"_{program.replace('-', '_')}_{kind}", f"{program} {NAMES_COMMAND} {kind} --"
+    function = f"_{program.replace('-', '_')}_{kind}"
+    command = f"{program} {NAMES_COMMAND} {kind} --"
     bash = f'compgen -W "$({command} "${{COMP_WORDS[@]}}" 2>/dev/null)" -- "$1"'
     zsh = f"compadd -- $({command} ${{(z)LBUFFER}} 2>/dev/null)"
     preamble = {"bash": f"{function}() {{ {bash}; }}", "zsh": f"{function}() {{ {zsh} }}"}

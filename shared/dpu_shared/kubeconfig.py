@@ -15,7 +15,9 @@ DEPTH_LIMIT = 32
 PARTS_LIMIT = 20_000
 """Maximum number of YAML events in a file. This allows hundreds of contexts and still bounds memory use."""
 
-_TEXT, _NULL, _BOOL = "tag:yaml.org,2002:str", "tag:yaml.org,2002:null", "tag:yaml.org,2002:bool"
+_TEXT = "tag:yaml.org,2002:str"
+_NULL = "tag:yaml.org,2002:null"
+_BOOL = "tag:yaml.org,2002:bool"
 _TRUE = {"yes", "true", "on"}
 
 Mapping = dict[str, object]

@@ -64,7 +64,8 @@ def _default_context() -> ssl.SSLContext:
     conda's OpenSSL has a separate bundle, which lacks a company's CAs. That of python.org for macOS has none.
     """
     context = ssl.create_default_context()
-    loaded, bundle = ssl.get_default_verify_paths().cafile, system_ca_file()
+    loaded = ssl.get_default_verify_paths().cafile
+    bundle = system_ca_file()
     with suppress(OSError):
         if not (loaded and Path(loaded).samefile(bundle)):
             context.load_verify_locations(cafile=bundle)

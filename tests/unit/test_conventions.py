@@ -1,5 +1,6 @@
 """Repository conventions that no linter checks."""
 
+import ast
 import operator
 import re
 import subprocess
@@ -40,6 +41,18 @@ def test_modules_stay_within_the_size_limit():
     lengths = {str(path.relative_to(ROOT)): len(path.read_text(encoding="utf-8").splitlines()) for path in modules()}
     assert len(lengths) > 40
     assert {name: length for name, length in lengths.items() if length > LINE_LIMIT} == {}
+
+
+def test_each_value_has_its_own_assignment():
+    rendered = ROOT / "operator/dpu_operator/hosts/verify/probe.py"  # its text is part of a pod
+    combined = [
+        f"{path.relative_to(ROOT)}:{node.lineno}"
+        for path in modules()
+        if path != rendered
+        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))
+        if isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Tuple) and isinstance(node.value, ast.Tuple)
+    ]
+    assert combined == [], "split each `a, b = x, y` into two statements"
 
 
 def test_public_class_name_has_one_meaning_in_the_operator():

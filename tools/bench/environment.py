@@ -56,7 +56,8 @@ class Environment:
     def __init__(self, *, many_nodes: bool = False) -> None:
         self.folder = Path(tempfile.mkdtemp(prefix="dpu-bench-"))
         self.lab = Lab(self.folder / "lab")
-        self.infra, self.tenant = self.lab.infra, self.lab.tenant
+        self.infra = self.lab.infra
+        self.tenant = self.lab.tenant
         if many_nodes:
             self.infra.memory = self.tenant.memory = "6GiB"
         self.admin = self.infra.admin
@@ -121,7 +122,8 @@ class Environment:
         space = f"tenant-{number}"
         label = {f"bench.invalid/{space}": ""}
         self.prepare_namespace(space)
-        dpu, address = f"{space}-dpu", f"198.51.100.{100 + number}"
+        dpu = f"{space}-dpu"
+        address = f"198.51.100.{100 + number}"
         simulated_nodes.add_nodes(self.admin, [simulated_nodes.dpu_node(dpu, address, label)])
         self._map(dpu, HOSTS[number % len(HOSTS)])
         self.admin.apply(mco.pool(space, {"matchLabels": label}, ["worker", space]))
@@ -226,7 +228,9 @@ class Environment:
 
         Changes there restart no pod of the first resource. It has no host, so it takes no part in a hand-over.
         """
-        space, source, admin = "tenant-other", "other-ovn-kubernetes", self.tenant.admin
+        space = "tenant-other"
+        source = "other-ovn-kubernetes"
+        admin = self.tenant.admin
         namespace(admin, source)
         for kind in ("v1/ConfigMap", "apps/v1/DaemonSet", "apps/v1/Deployment"):
             for item in admin.list(kind, OVN_NAMESPACE):
@@ -258,7 +262,8 @@ class Environment:
 
     def request_counter(self) -> Callable[[], dict[str, int]]:
         """Return a function that counts the operator's requests to the infra cluster since its last call."""
-        trail, user = Trail(self.infra.audit_log), self.stage.account.user
+        trail = Trail(self.infra.audit_log)
+        user = self.stage.account.user
 
         def count() -> dict[str, int]:
             entries = requests_in_window(trail.read(), user, 0, time.time())

@@ -126,7 +126,8 @@ class Fleet:
         return f"{self.spaces[index % TENANTS]}-dpu-{index // TENANTS:02}"
 
     def _add(self, index: int) -> str:
-        space, dpu = self.spaces[index % TENANTS], self._name(index)
+        space = self.spaces[index % TENANTS]
+        dpu = self._name(index)
         add_host(self._environment.tenant.admin, self._template, f"{dpu}-host", index, {views.LABEL: space})
         # Valid for the whole run: renewing them all would take the processors that the lab shares with the operator.
         tomorrow = dt.datetime.now(dt.UTC) + dt.timedelta(days=1)
@@ -153,7 +154,8 @@ class Fleet:
 
 def agent_report(boot_id: str, state: State = State.READY) -> dict[str, str]:
     """Return the annotations of an agent that runs the default configuration in this boot."""
-    config_hash, now = HostConfig().config_hash(), dt.datetime.now(dt.UTC)
+    config_hash = HostConfig().config_hash()
+    now = dt.datetime.now(dt.UTC)
     return NodeReport(state, "as the bench wants it", config_hash, boot_id, now, "0.1.0").to_annotations()
 
 
@@ -168,7 +170,8 @@ class Heartbeats:
         self._thread.start()
 
     def _run(self) -> None:
-        iteration, due = 0, time.monotonic()
+        iteration = 0
+        due = time.monotonic()
         while not self._end.wait(due - time.monotonic()):
             # Schedule by deadline so that write latency does not lower the heartbeat rate of a large fleet.
             due = max(due, time.monotonic() - 1) + HEARTBEAT / max(1, len(self._dpus))

@@ -54,7 +54,8 @@ class HostileServer:
         if plural == "nodes" and behaviour == "dense":
             return web.Response(body=b'{"items":[' + b"{}," * 19_900_000 + b"{}]}", content_type="application/json")
         if plural == "nodes":
-            start, count = int(request.query.get("continue", 0)), _NODE_COUNTS.get(behaviour, 0)
+            start = int(request.query.get("continue", 0))
+            count = _NODE_COUNTS.get(behaviour, 0)
             end = min(count, start + int(request.query["limit"]))
             items = [*([] if start else items), *(_node(behaviour, number, 1) for number in range(start, end))]
             following = str(end) if end < count else ""

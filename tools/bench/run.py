@@ -45,7 +45,8 @@ def measure(parts: list[str], *, quick: bool, dpus: int | None = None, base: Bas
     With a base commit, each part runs there immediately before it runs here, because machine speed drifts within
     minutes.
     """
-    began, load = time.monotonic(), process.machine_ticks()
+    began = time.monotonic()
+    load = process.machine_ticks()
     chosen = [part for part in PARTS if part in parts]
     results = {"operator": Result(), "agent": Result()}
     if base is None:

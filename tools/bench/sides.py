@@ -14,8 +14,10 @@ from tools.bench.figures import Change, Observation
 from tools.bench.wire import MERGE, Connection, WireError
 from tools.lab.cluster.kubeconfig import Access
 
-CONFIG, CA = "ovnkube-config", "kube-root-ca.crt"
-"""The two ConfigMaps that every topology copies, by their names in the tenant cluster."""
+# The two ConfigMaps that every topology copies, by their names in the tenant cluster.
+CONFIG = "ovnkube-config"
+CA = "kube-root-ca.crt"
+
 COPIES: Mapping[str, str] = {CONFIG: "ovnkube-config", CA: "tenant-cluster-ca.crt"}
 KEY = "bench"
 """The data key that holds the change's sequence number.

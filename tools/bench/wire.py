@@ -28,7 +28,8 @@ class Connection:
 
     def __init__(self, access: Access, *, agent: str = "dpu-bench") -> None:
         url = urllib.parse.urlsplit(access.server)
-        host, port = url.hostname or "127.0.0.1", url.port or 443
+        host = url.hostname or "127.0.0.1"
+        port = url.port or 443
         plain = socket.create_connection((host, port), timeout=30)
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._socket = tls_context(access).wrap_socket(plain, server_hostname=host)
@@ -82,7 +83,9 @@ class Connection:
         first = self._reader.readline()
         if not first:
             raise WireError("the API server closed the connection")
-        status, chunked, size = int(first.split(b" ", 2)[1]), False, 0
+        status = int(first.split(b" ", 2)[1])
+        chunked = False
+        size = 0
         while (line := self._reader.readline()) not in (b"\r\n", b""):
             name, _, value = line.partition(b":")
             match name.lower():

@@ -7,9 +7,16 @@ from xml.sax.saxutils import escape
 from tools.dashboards.panels import WIDTH, Dashboard, Lines, Number, Panel, Table
 from tools.programs.prometheus import Prometheus
 
-COLUMN, GAP, LINE, PAD = 82.0, 10.0, 17.0, 12.0
-HOURS, STEP = 6, 300
-PAPER, CARD, INK, PALE = "#f0f0f0", "#ffffff", "#151515", "#6a6e73"
+COLUMN = 82.0
+GAP = 10.0
+LINE = 17.0
+PAD = 12.0
+HOURS = 6
+STEP = 300
+PAPER = "#f0f0f0"
+CARD = "#ffffff"
+INK = "#151515"
+PALE = "#6a6e73"
 COLOURS = {"green": "#3e8635", "red": "#c9190b", "orange": "#ec7a08"}
 PENS = ("#0066cc", "#ec7a08", "#3e8635", "#5752d1", "#009596", "#f0ab00", "#8a8d90", "#a30000")
 
@@ -53,12 +60,14 @@ def svg(dashboard: Dashboard, results: QueryResults) -> str:
     """Return the whole dashboard as an SVG document."""
     width = WIDTH * COLUMN + 2 * GAP
     chosen = f"{dashboard.variable.name.capitalize()}: All"
-    y, drawn = 34.0, [_text(GAP, 22, dashboard.title, size=17), _text(width - 90, 22, chosen, size=12, colour=PALE)]
+    y = 34.0
+    drawn = [_text(GAP, 22, dashboard.title, size=17), _text(width - 90, 22, chosen, size=12, colour=PALE)]
     for row in dashboard.rows:
         drawn.append(_text(GAP, y + 14, row.title, size=14))
         y += 22
         for line in _group_into_lines([_card(panel, results) for panel in row.panels]):
-            x, height = GAP, max(card.height for card in line) + 26
+            x = GAP
+            height = max(card.height for card in line) + 26
             for card in line:
                 frame = f'<rect width="{card.width - GAP / 2:.0f}" height="{height:.0f}" rx="3" fill="{CARD}"/>'
                 inner = f"{frame}{_text(PAD, 18, card.title, size=12, bold=True)}{card.content}"
@@ -133,7 +142,10 @@ def _table(rows: list[list[str]], width: float) -> str:
 def _graph(panel: Lines, results: QueryResults, width: float) -> tuple[str, int]:
     """Return the graph and the number of lines in its legend."""
     series = sorted(results.by_time(panel.query), key=lambda one: one[0].get(panel.name, ""))
-    left, top, right, bottom = 44.0, 32.0, width - PAD - GAP, 138.0
+    left = 44.0
+    top = 32.0
+    right = width - PAD - GAP
+    bottom = 138.0
     floor = dict.fromkeys((x for _, points in series for x, _ in points), 0.0)
     lines = []
     for _, points in series:
@@ -148,7 +160,8 @@ def _graph(panel: Lines, results: QueryResults, width: float) -> tuple[str, int]
         + f'<path d="M{left:.0f} {y:.0f}H{right:.0f}" stroke="#d2d2d2"/>'
         for value, y in ((highest, top), (0, bottom))
     ]
-    x, legend = left, 1
+    x = left
+    legend = 1
     for pen, (labels, _), points in zip(PENS, series, lines, strict=False):
         path = " ".join(
             f"{left + (right - left) * where:.0f},{bottom - (bottom - top) * value / highest:.1f}"
@@ -157,7 +170,8 @@ def _graph(panel: Lines, results: QueryResults, width: float) -> tuple[str, int]
         drawn.append(f'<polyline points="{path}" fill="none" stroke="{pen}" stroke-width="1.5"/>')
         name = labels.get(panel.name, "")
         if x + len(name) * 6 > right:
-            x, legend = left, legend + 1
+            x = left
+            legend = legend + 1
         drawn.append(_text(x, 148 + LINE * legend, name, size=10, colour=pen))
         x += len(name) * 6 + 14
     for hour in range(0, HOURS + 1, 2):

@@ -70,7 +70,8 @@ def bases_for_a_dpu() -> dict[str, str]:
 
 def unpack_agent_for_a_dpu(folder: Path) -> None:
     """Build the agent image for arm64 and unpack it into a directory, as a DPU does."""
-    place, image = store(), "localhost/dpu-agent-unpacked"
+    place = store()
+    image = "localhost/dpu-agent-unpacked"
     agent_archive()  # also creates the builder image
     options = (*recipe.for_platform("linux/arm64"), f"--output=type=local,dest={folder}", *_OPTIONS)
     with place.building():
@@ -152,7 +153,8 @@ _OPTIONS = ("--timestamp=0", "--pull-never")
 
 def _build(which: Recipe, target: Path) -> None:
     """Build the image, write it to `target`, and remove old images and layers."""
-    place, tool = store(), recipe.tool()
+    place = store()
+    tool = recipe.tool()
     name = f"localhost/{which.program}"
     image = f"{name}:{key(which)}"
     with place.building():
@@ -178,7 +180,8 @@ def _take(name: str, context: Path, option: str) -> None:
 
 
 def _build_again(which: Recipe, target: Path) -> None:
-    place, image = store(), f"localhost/{which.program}-again"
+    place = store()
+    image = f"localhost/{which.program}-again"
     with place.building():
         place.run(f"rebuilding {which.program}", *recipe.build(which, image, BASES, "--no-cache", *_OPTIONS))
         _write(place, image, target)

@@ -30,10 +30,12 @@ from tools.lab.cluster.pki import Authority, Pair
 from tools.programs import debs, ports, processes, workstation
 from tools.programs.ovs_server import until
 
-USER, PASSWORD = "somebody", "correct horse"
+USER = "somebody"
+PASSWORD = "correct horse"
 _HASHED = "$2b$05$abcdefghijklmnopqrstuuHNbAKRhpaujgo33bRWs.NLUTJO3lOy2"
 """The password as hashed by `htpasswd -B`."""
-REALM_ISSUER, SERVICE = "tests", "registry"
+REALM_ISSUER = "tests"
+SERVICE = "registry"
 _REQUEST_SECONDS = 120
 """The timeout covers the whole upload of a layer, which can take more than ten seconds beside two virtual DPUs."""
 
@@ -172,11 +174,13 @@ class Registry:
         It has the image in the OCI archive `base`, if any, and these tar archives on top, gzipped or not.
         """
         config: dict[str, Any] = {"architecture": "amd64", "os": "linux", "config": {}}
-        config["rootfs"], parts = {"type": "layers", "diff_ids": []}, []
+        config["rootfs"] = {"type": "layers", "diff_ids": []}
+        parts = []
         if base is not None:
             self.archive(repository, base)
             manifest = json.loads(_blob(base, digest_of(base)))
-            config, parts = json.loads(_blob(base, manifest["config"]["digest"])), manifest["layers"]
+            config = json.loads(_blob(base, manifest["config"]["digest"]))
+            parts = manifest["layers"]
             del config["history"]  # it would need an entry for each layer
         for layer in layers:
             packed = layer.startswith(b"\x1f\x8b")
@@ -281,7 +285,8 @@ def build_layer(files: Mapping[str, bytes], *, form: int = tarfile.PAX_FORMAT, m
     with tarfile.open(fileobj=archive, mode="w", format=form) as tar:
         for name, content in files.items():
             entry = tarfile.TarInfo(name)
-            entry.size, entry.mode = len(content), mode
+            entry.size = len(content)
+            entry.mode = mode
             tar.addfile(entry, io.BytesIO(content))
     return gzip.compress(archive.getvalue(), mtime=0)
 
@@ -326,7 +331,8 @@ class TokenServer:
         return {"realm": f"http://127.0.0.1:{self.port}/token", "service": SERVICE, "issuer": REALM_ISSUER}
 
     async def handle(self, request: web.Request) -> web.Response:
-        scope, given = request.query.get("scope", ""), request.headers.get("Authorization", "")
+        scope = request.query.get("scope", "")
+        given = request.headers.get("Authorization", "")
         self.requests.append((scope, given))
         if given and given != "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode():
             return web.json_response({"details": "incorrect username or password"}, status=401)

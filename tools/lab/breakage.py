@@ -9,7 +9,8 @@ from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS, POOL, Lab
 from tools.programs.errors import LabError
 
-TENANT_SPACE, TENANT_SECRET = "tenant-1", "tenant-kubeconfig"
+TENANT_SPACE = "tenant-1"
+TENANT_SECRET = "tenant-kubeconfig"
 _DPU_FAULTS = {
     "cable": (faults.CABLE_PULLED, "The uplink of {node} has no link, so its host is cut off."),
     "power": (faults.NOT_READY, "{node} has no power, so its host is cut off. A repair boots it."),

@@ -163,7 +163,9 @@ def up(args: argparse.Namespace) -> int:
         if with_hosts:
             lab.start_hosts(machines.add(lab, args.hosts), timeout=30 + 5 * args.hosts)
         if args.operator:
-            stage, steps, hooks = Stage(lab, folder, detach=True), Steps(), DemoHooks()
+            stage = Stage(lab, folder, detach=True)
+            steps = Steps()
+            hooks = DemoHooks()
             start_operator(stage, steps, hooks)
             configure_dpus(stage, steps, hooks)
     except BaseException:

@@ -23,8 +23,11 @@ from tools.programs.errors import LabError
 from tools.programs.progress import Progress
 
 SPACE = "tenant-1"
-CONFIG_FILE, TENANT_KUBECONFIG = f"{SPACE}.yaml", "tenant-admin.kubeconfig"
-"""The files in the lab's directory that the manual's commands name."""
+
+# The files in the lab's directory that the manual's commands name.
+CONFIG_FILE = f"{SPACE}.yaml"
+TENANT_KUBECONFIG = "tenant-admin.kubeconfig"
+
 TIMEOUT = 60.0
 """Timeout for one step in seconds, with room for a busy machine."""
 
@@ -94,7 +97,8 @@ class DemoHooks:
 
 def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks, **spec: Any) -> None:
     """Follow docs/install.md until the operator runs. Write the files for a resource with these additional fields."""
-    lab, admin = stage.lab, stage.lab.infra.admin
+    lab = stage.lab
+    admin = stage.lab.infra.admin
     with steps.waiting("installing"):
         stage.install()
         stage.tenant_namespace(SPACE)

@@ -9,11 +9,13 @@ from tools.lab.tenant.credentials import HOSTS
 
 def add(lab: Lab, size: int) -> list[str]:
     """Grow the lab to `size` hosts, each admitted and with a mapped DPU of the pool. Return all hosts."""
-    infra, tenant = lab.infra.admin, lab.tenant.admin
+    infra = lab.infra.admin
+    tenant = lab.tenant.admin
     if size == len(HOSTS):
         return list(HOSTS)
     done = mco.done(infra.get(mco.POOL, POOL)["spec"]["configuration"]["name"])
-    template, hosts = tenant.get("v1/Node", HOSTS[0]), list(HOSTS)
+    template = tenant.get("v1/Node", HOSTS[0])
+    hosts = list(HOSTS)
     for index in range(len(DPUS), size):
         hosts.append(f"dpu-host-{index}")
         add_host(tenant, template, hosts[-1], index)
@@ -27,7 +29,8 @@ def add(lab: Lab, size: int) -> list[str]:
 
 def add_host(admin: Client, template: Object, name: str, index: int, labels: dict[str, str] | None = None) -> None:
     """Create a copy of a tenant's Node with another name and address."""
-    meta, own = template["metadata"], address(20, index)
+    meta = template["metadata"]
+    own = address(20, index)
     before = template["status"]["addresses"][0]["address"]
     notes = {key: value.replace(before, own).replace(meta["name"], name) for key, value in meta["annotations"].items()}
     labels = meta["labels"] | {"kubernetes.io/hostname": name} | (labels or {})

@@ -3,7 +3,9 @@
 import sys
 from xml.sax.saxutils import escape
 
-CELL, LINE, MARGIN = 7.2, 16.0, 14.0
+CELL = 7.2
+LINE = 16.0
+MARGIN = 14.0
 
 
 def svg(text: str) -> str:

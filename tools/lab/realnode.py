@@ -125,7 +125,9 @@ class RealNode:
             return
         if known is None:
             known = self._containers[meta["uid"]] = self._started(pod)
-        before, phase, ready = pod.get("status") or {}, known.phase(), known.ready()
+        before = pod.get("status") or {}
+        phase = known.phase()
+        ready = known.ready()
         if (before.get("phase"), is_ready(pod)) != (phase, ready):
             status: Object = {
                 "phase": phase,
@@ -139,7 +141,8 @@ class RealNode:
 
     def _started(self, pod: Object) -> Container:
         (container,) = pod["spec"]["containers"]
-        meta, port = pod["metadata"], free_port()
+        meta = pod["metadata"]
+        port = free_port()
         account = Account(self._infra, meta["namespace"], pod["spec"]["serviceAccountName"])
         kubeconfig = account.write_kubeconfig(self._folder / f"{meta['name']}.kubeconfig")
         here = f"127.0.0.1:{port}"

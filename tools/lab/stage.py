@@ -19,8 +19,10 @@ AGENT_IMAGE = "registry.example.com/dpu-network-operator/dpu-agent@sha256:" + "a
 INFRA_OVNKUBE = directories.REPOSITORY / "operator/dpu_operator/examples/infra/daemonset-ovnkube-node.yaml"
 CONFIG = "dpu.openshift.io/v1/OVNKubeConfig"
 TENANT_ROLE = "dpu-network-operator-tenant"
-SECRET, PODS_SECRET = "tenant-kubeconfig", "tenant-kubeconfig-dpus"
-"""The Secrets with a tenant's two kubeconfigs: the operator's and the DPUs'."""
+
+# The Secrets with a tenant's two kubeconfigs: the operator's and the DPUs'.
+SECRET = "tenant-kubeconfig"
+PODS_SECRET = "tenant-kubeconfig-dpus"
 
 
 def manifests(chart: Path = CHARTS) -> list[Path]:
@@ -99,7 +101,8 @@ class Stage:
 
     def kubeconfigs(self, namespace: str = "tenant-1", kubeconfig: str | None = None) -> None:
         """Write both kubeconfig Secrets. If `kubeconfig` is given, it replaces the operator's."""
-        admin, credentials = self.lab.infra.admin, self.lab.credentials
+        admin = self.lab.infra.admin
+        credentials = self.lab.credentials
         operator_run.kubeconfig_secret(admin, namespace, kubeconfig or credentials.kept_kubeconfig(), SECRET)
         operator_run.kubeconfig_secret(admin, namespace, credentials.kept_kubeconfig(PODS), PODS_SECRET)
 

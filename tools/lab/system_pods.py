@@ -13,7 +13,9 @@ IMAGE = "dpu-lab.invalid/system-pod"
 INFRASTRUCTURE = "config.openshift.io/v1/Infrastructure"
 _LABEL = "dpu-lab.invalid/system-pod"
 _DPU_LABEL = "network.operator.openshift.io/dpu"
-_DNS, _INGRESS, _MONITORING = "openshift-dns", "openshift-ingress", "openshift-monitoring"
+_DNS = "openshift-dns"
+_INGRESS = "openshift-ingress"
+_MONITORING = "openshift-monitoring"
 _REPLICAS = 2
 """Of a highly available cluster (cluster-ingress-operator, pkg/operator/controller/ingress/replicas.go)."""
 

@@ -1,7 +1,8 @@
 """The kubelet's rules for a container's termination message. The limits are in pkg/kubelet/container/runtime.go."""
 
 _FILE_BYTES = 4096
-_LOG_BYTES, _LOG_LINES = 2048, 80
+_LOG_BYTES = 2048
+_LOG_LINES = 80
 _POD_BYTES = 12 * 1024
 
 

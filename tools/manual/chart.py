@@ -17,7 +17,9 @@ _COMMENTED_KEY = re.compile(r"((?:^ *# .*\n)+)( *)(\w+):", re.MULTILINE)
 
 def render() -> str:
     text = VALUES.read_text(encoding="utf-8")
-    comments, values, rows = dict(_comments(text)), yaml.safe_load(text), []
+    comments = dict(_comments(text))
+    values = yaml.safe_load(text)
+    rows = []
     groups = {path[:-1] for path in comments}
     for path, comment in comments.items():
         default = "" if path in groups else f"`{json.dumps(functools.reduce(operator.getitem, path, values))}`"

@@ -20,7 +20,8 @@ def render(part: str) -> str:
 
 
 def _blocks(path: str, schema: Schema) -> Iterator[str]:
-    fields, required = schema["properties"], schema.get("required", ())
+    fields = schema["properties"]
+    required = schema.get("required", ())
     rows = [
         (f"`{name}`", _facts(each, required=name in required), _summary(f"{path}.{name}", each))
         for name, each in fields.items()

@@ -109,7 +109,8 @@ def ensure(name: str, reason: str = "") -> Path:
 
 def module_folder(module: str, path: str) -> Path:
     """Return the directory of a module's dependency, downloading it if needed. Go checks its hash in go.sum."""
-    sources, what = directories.MODULES / module, f"downloading {path}"
+    sources = directories.MODULES / module
+    what = f"downloading {path}"
 
     def download(link: Path) -> None:
         listed = _go(what, gotoolchain.go(), "mod", "download", "-json", path, sources=sources)
@@ -120,7 +121,8 @@ def module_folder(module: str, path: str) -> Path:
 
 
 def _build(module: str, target: Path, go: Path) -> None:
-    made, sources = MODULES[module], directories.cache() / "build" / module
+    made = MODULES[module]
+    sources = directories.cache() / "build" / module
     shutil.rmtree(sources, ignore_errors=True)
     shutil.copytree(directories.MODULES / module, sources)
     target.mkdir()

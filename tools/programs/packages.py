@@ -139,7 +139,8 @@ def _install(package: Package, target: Path) -> None:
     shutil.rmtree(scratch, ignore_errors=True)  # that of a killed download
     scratch.mkdir()
     try:
-        archive, contents = scratch / package.file, scratch / "contents"
+        archive = scratch / package.file
+        contents = scratch / "contents"
         _download(package, archive)
         _unpack(package, archive, contents)
         if package.tree:
@@ -163,7 +164,8 @@ def _url(package: Package) -> str:
 
 
 def _download(package: Package, archive: Path) -> None:
-    url, digest = _url(package), hashlib.sha256()
+    url = _url(package)
+    digest = hashlib.sha256()
     remedy = f"Check the connection to {package.origin}, or put {', '.join(package.programs)} in PATH."
     request = urllib.request.Request(url, headers={"User-Agent": "dpu-lab"})
     try:

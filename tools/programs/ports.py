@@ -13,7 +13,8 @@ from collections.abc import Iterator
 
 from tools.programs.errors import LabError
 
-_LOWEST, _HIGHEST = 20000, 30000
+_LOWEST = 20000
+_HIGHEST = 30000
 _given: dict[int, socket.socket] = {}
 _lock = threading.Lock()
 

@@ -7,8 +7,10 @@ import time
 from collections import deque
 from typing import ClassVar, Self
 
-TERMINAL_INTERVAL, LOG_INTERVAL = 0.5, 30.0
-"""Seconds between updates. In a log, all tasks of a process share the interval."""
+# Seconds between updates. In a log, all tasks of a process share the interval.
+TERMINAL_INTERVAL = 0.5
+LOG_INTERVAL = 30.0
+
 RATE_WINDOW = 120.0
 """The estimate is based on the progress of this many seconds, so that it follows a change of the machine's load."""
 _BAR_WIDTH = 20
@@ -67,7 +69,8 @@ class Progress:
         elapsed = f"{now - self._started:6.0f} s  "
         if not self._samples:
             return f"{elapsed}… {self.what}"
-        (since, before), (_, share) = self._samples[0], self._samples[-1]
+        (since, before) = self._samples[0]
+        (_, share) = self._samples[-1]
         bar = ("#" * int(share * _BAR_WIDTH)).ljust(_BAR_WIDTH, ".")
         left = ""
         if now - since >= 5 and before < share < 1:

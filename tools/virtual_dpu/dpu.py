@@ -28,8 +28,11 @@ from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, HOST, HOST_ADDRESS, KNOBS,
 
 UNIT = "agent"
 """The transient unit in which `start` runs the agent. It differs from the real unit, which other tests install."""
-PID, LOG = "/run/agent.pid", "/run/agent.log"
-"""The guest's PID file and log of the agent started by `launch`."""
+
+# The guest's PID file and log of the agent started by `launch`.
+PID = "/run/agent.pid"
+LOG = "/run/agent.log"
+
 EARLY_DONE = "The eswitches and udev rules are as configured."
 """The last line that a successful early stage prints."""
 HOST_PORT = "c1pf0hpf"

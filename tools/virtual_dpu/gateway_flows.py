@@ -7,8 +7,10 @@ This module imports nothing, because the stand-in for ovnkube also uses it, in t
 """
 
 _ZONE = 64000
-_FROM_OVN, _FROM_HOST = 1, 2
-"""The connection marks that decide where a reply goes, since the host and OVN's router share both addresses."""
+
+# The connection marks that decide where a reply goes, since the host and OVN's router share both addresses.
+_FROM_OVN = 1
+_FROM_HOST = 2
 
 
 def gateway_flows(*, uplink: int, host: int, mac: str, patch: int | None = None, vlan: int = 0) -> str:

@@ -39,7 +39,8 @@ class Daemon:
         commands.append("sync")
         done = self._vm.run("\n".join(commands), stdin=base64.b64encode(_tar(files)).decode())
         assert done.ok, done.stderr
-        self._files, self._enabled = files, enabled
+        self._files = files
+        self._enabled = enabled
 
 
 def files_of(config: Mapping[str, Any]) -> Files:
@@ -61,6 +62,7 @@ def _tar(files: Files) -> bytes:
     with tarfile.open(fileobj=packed, mode="w") as archive:
         for path, (mode, contents) in files.items():
             entry = tarfile.TarInfo(path.lstrip("/"))
-            entry.mode, entry.size = mode, len(contents)
+            entry.mode = mode
+            entry.size = len(contents)
             archive.addfile(entry, io.BytesIO(contents))
     return packed.getvalue()

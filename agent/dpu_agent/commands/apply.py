@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
 def main(arguments: argparse.Namespace) -> int:
     """Run the command. See `--help` for the exit codes."""
-    stage, root = Stage(arguments.stage), resolve_root(arguments)
+    stage = Stage(arguments.stage)
+    root = resolve_root(arguments)
     with open_machine(root) as (machine, observe):
         if not arguments.dry_run:
             return _apply(arguments, machine, root, Pipeline(stage))

@@ -199,7 +199,8 @@ def count(lines: Iterable[str], uplink: str, bridge: str = "") -> Flows:
     def is_external(port: str) -> bool:
         return port == uplink or bool(_TUNNEL.fullmatch(port))
 
-    total, offloaded = Counter[str](), Counter[str]()
+    total = Counter[str]()
+    offloaded = Counter[str]()
     for line in lines:
         match, _, actions = line.partition(", actions:")
         source = "".join(_FROM.findall(match)[:1])

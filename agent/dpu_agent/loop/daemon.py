@@ -200,11 +200,13 @@ class Daemon(Agent):
         self._woken.set()
 
     async def _run_loop(self) -> None:
-        allowed, ended = float(self._pace.burst), self._clock()
+        allowed = float(self._pace.burst)
+        ended = self._clock()
         while not self._stopping.is_set():
             self._woken.clear()
             await self._iterate()
-            before, ended = ended, self._clock()
+            before = ended
+            ended = self._clock()
             allowed = min(self._pace.burst, allowed + (ended - before) * self._pace.rate) - 1
             await self._wait_for_work(ended)
             # Restore a lost port at once, but do not let an event storm use up the DPU's CPU.

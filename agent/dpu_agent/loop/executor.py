@@ -103,7 +103,8 @@ class Executor:
             MachineError: the lock file cannot be opened.
 
         """
-        clock, wait = self.clock, self.wait
+        clock = self.clock
+        wait = self.wait
         with lock.held(who=self.who, timeout=timeout, clock=clock, wait=wait, path=self.lock_path):
             return execute(
                 replace(plan, steps=steps),

@@ -99,7 +99,8 @@ def apply_once(
     done: list[Step] = []
     failed: dict[Action, Failure] = {}
     attempts: Counter[Action] = Counter()
-    successes, last_reason = 0, ""
+    successes = 0
+    last_reason = ""
     executor = Executor(
         who="dpu-agent apply",
         root=root,
@@ -135,11 +136,13 @@ def apply_once(
         needed = boot.without_unused(plan, failures)
         result = Result(executor.seen, plan, tuple(done), failures, boot.uplink, boot.is_postponed(*needed))
         why, interval = _why_wait(*needed)
-        left, pause = end - clock(), wait
+        left = end - clock()
+        pause = wait
         if not why and executor.budget:
             why, interval = _why_wait(plan, failures)
             # Leave time for the attempt itself, so that the result has the function's error and not a timeout.
-            left, pause = min(left, executor.budget.seconds - interval), executor.wait_within_budget
+            left = min(left, executor.budget.seconds - interval)
+            pause = executor.wait_within_budget
         if not why or left <= 0:
             return result
         if why != last_reason:

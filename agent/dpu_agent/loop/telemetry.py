@@ -65,7 +65,8 @@ class _Reading(Generic[_T]):
             return self._thread
 
     def _run(self, observation: Observation, done: Callable[[], None]) -> None:
-        started, value = self._clock(), None
+        started = self._clock()
+        value = None
         try:
             value = self._read(observation)
         except Exception:  # noqa: BLE001 - an outdated reading must not stay in the report
@@ -127,8 +128,10 @@ class CardMonitor:
 
     def latest(self, observation: Observation) -> Telemetry:
         """Return the latest readings with the observation's link states, without blocking."""
-        (card, card_age), (flows, flows_age) = self._card.latest(), self._flows.latest()
+        (card, card_age) = self._card.latest()
+        (flows, flows_age) = self._flows.latest()
         card = card or CardReadings()
-        running, (settings, settings_age) = self._settings.running, self._settings.latest()
+        running = self._settings.running
+        (settings, settings_age) = self._settings.latest()
         report = card_report(observation, card, flows, settings)
         return Telemetry(report, card_age, flows, flows_age, card.unseen, settings_age, running)

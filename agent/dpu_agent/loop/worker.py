@@ -38,7 +38,8 @@ class CallThread:
                 future.set_exception(error)
 
         def job() -> None:
-            result, failure = None, None
+            result = None
+            failure = None
             try:
                 result = function()
             except BaseException as error:  # noqa: BLE001 - re-raised in the caller

@@ -22,7 +22,9 @@ class Reason(enum.StrEnum):
         """Create a member whose value is the code."""
         member = str.__new__(cls, word)
         member._value_ = word
-        member.passes, member.meaning, member.remedy = passes, meaning, remedy
+        member.passes = passes
+        member.meaning = meaning
+        member.remedy = remedy
         return member
 
     # fmt: off

@@ -23,7 +23,9 @@ _NOT_OFFLOADED = "If the host has traffic, check that the uplink and the represe
 def plan_text(plan: Document) -> str:
     """Render a plan: problems first, then steps, held steps, and what could not be observed."""
     lines: list[str] = []
-    problems, steps, held = plan["problems"], plan["steps"], plan["held"]
+    problems = plan["problems"]
+    steps = plan["steps"]
+    held = plan["held"]
     _section(lines, _count(len(problems), "problem"), [_problem(problem) for problem in problems])
     numbered = (_step(step, number) for number, step in enumerate(steps, 1))
     _section(lines, f"{_count(len(steps), 'step')} to do, in this order", numbered)
@@ -102,7 +104,8 @@ def observation_text(observation: Observation) -> str:
 
 
 def _offload(flows: Document) -> str:
-    total, offloaded = flows["flows"], flows["offloaded"]
+    total = flows["flows"]
+    offloaded = flows["offloaded"]
     if not total:
         return "unknown, because the uplink has no flows"
     return f"active on {offloaded} of the uplink's {total} flows" if offloaded else f"none of {total} flows"
@@ -131,7 +134,9 @@ def _card(card: Document) -> Iterator[str]:
         if port != card["uplink"] and port["name"] not in members:
             yield f"port {_link(port)}"
     for function in card["functions"]:
-        address, running, stored = function["address"], function["firmware"]["running"], function["firmware"]["stored"]
+        address = function["address"]
+        running = function["firmware"]["running"]
+        stored = function["firmware"]["stored"]
         pending = " (active after a reset of the card)" if running and stored and stored != running else ""
         yield f"{address} firmware: running {running or 'unknown'}, stored {stored or 'unknown'}{pending}"
         yield f"{address} health: {', '.join(map(_reporter, function['health'])) or 'unknown'}"

@@ -65,7 +65,8 @@ def status_document(
 
     """
     telemetry = telemetry or Telemetry()
-    flows, card = telemetry.flows, telemetry.card.to_document()
+    flows = telemetry.flows
+    card = telemetry.card.to_document()
     return {
         "schemaVersion": SCHEMA_VERSION,
         "kind": "Status",

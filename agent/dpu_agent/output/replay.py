@@ -37,7 +37,8 @@ def from_json(text: str) -> Observation:
             duplicated or of the wrong type.
 
     """
-    start, end = text.find("{"), text.rfind("}") + 1
+    start = text.find("{")
+    end = text.rfind("}") + 1
     if 0 <= start < end:  # keep the leading newlines, so that errors have the right line number
         text = "\n" * text.count("\n", 0, start) + text[start:end]
     document = json_text.parse(text, what="The observation", remedy=_HINT)

@@ -61,7 +61,8 @@ def _dead_flows(observation: Observation) -> Iterator[Step]:
 
 def _keep_number(seen: BridgeState) -> Iterator[Step]:
     """Follow the number of a working port, whichever program chose it. ovnkube's flows have that one, or soon will."""
-    bridge, place = seen.bridge, seen.place
+    bridge = seen.bridge
+    place = seen.place
     if bridge is None or bridge.host_ofport is None or place is None or place.bridge != bridge.name or place.broken:
         return
     interface = place.interface

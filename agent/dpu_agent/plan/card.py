@@ -17,10 +17,12 @@ def card_report(
     """Build the report about the card."""
     cards = uplink_names(observation)
     ports = tuple(_link(found, readings) for name in sorted(cards) if (found := netdev(observation, name)))
-    uplink, can_offload = None, False
+    uplink = None
+    can_offload = False
     members: tuple[Link, ...] = ()
     if (seen := configured_uplink(observation)) and (found := seen.netdev):
-        uplink, below = _link(found, readings), seen.ports
+        uplink = _link(found, readings)
+        below = seen.ports
         speeds = {port.name: port.speed for port in ports}
         members = tuple(Link(name, state, speeds.get(name)) for name, state in member_states(observation, seen).items())
         # A new DPU stays in legacy mode until its host's hand-over. Its state reports that; an alert would be wrong.

@@ -117,7 +117,8 @@ def _uplink_port(observation: Observation, bridge: str) -> int | None:
 
 def _mtus(observation: Observation, bridge: str) -> tuple[int | None, int | None]:
     """Return the MTUs of the bridge's uplink and of the bridge."""
-    uplink, itself = bridge_state(observation, bridge).uplink, netdev(observation, bridge)
+    uplink = bridge_state(observation, bridge).uplink
+    itself = netdev(observation, bridge)
     return uplink.netdev.mtu if uplink and uplink.netdev else None, itself.mtu if itself else None
 
 
@@ -190,7 +191,8 @@ def _defer_disruptive(
 
 def _failed_at_boot(observation: Observation, held: Iterable[Step]) -> Iterator[DpuProblem]:
     """Yield the reasons why this boot did not make the held changes, in which case another reboot would not help."""
-    early, boots = observation.early, observation.reboots_asked
+    early = observation.early
+    boots = observation.reboots_asked
     config = observation.configuration
     waiting = [step.action.function for step in held if isinstance(step.action, SetSwitchdev)]
     if not waiting or not config.at_boot or (config.current and config.current.mode is Mode.REPORT_ONLY):

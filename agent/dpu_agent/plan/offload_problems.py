@@ -107,7 +107,8 @@ def _bond(uplink: Uplink, bond: Netdev) -> Iterator[tuple[str, str]]:
     states = {function.lag for function in uplink.functions} - {"", "switchdev"}
     if len(uplink.functions) < 2 or not states:
         return
-    state, first = min(states), uplink.functions[0]
+    state = min(states)
+    first = uplink.functions[0]
     slow = f"The bond {uplink.name} is not offloaded and therefore slow"
     if state == "multiport_eswitch":
         yield (

@@ -283,15 +283,19 @@ def _unseen(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
             if stage is Stage.EARLY:
                 continue
             # On a DPU, `bridge_problems` yields the same problem, and the duplicate is removed.
-            reason, blocks = Reason.OVS_UNAVAILABLE, Blocks.BRIDGE
+            reason = Reason.OVS_UNAVAILABLE
+            blocks = Blocks.BRIDGE
         elif unseen.what == "vswitchd":
             if stage is Stage.EARLY:
                 continue
-            reason, blocks = Reason.VSWITCHD_UNRESPONSIVE, Blocks.NOTHING
+            reason = Reason.VSWITCHD_UNRESPONSIVE
+            blocks = Blocks.NOTHING
         elif unseen.what == "devlink" or unseen.what in addresses:
-            reason, blocks = Reason.ESWITCH_UNSEEN, Blocks.NOTHING
+            reason = Reason.ESWITCH_UNSEEN
+            blocks = Blocks.NOTHING
         else:
-            reason, blocks = Reason.UNSEEN, Blocks.NOTHING
+            reason = Reason.UNSEEN
+            blocks = Blocks.NOTHING
         function = unseen.what if unseen.what in addresses else ""
         yield DpuProblem(reason, unseen.message, unseen.hint, State.DEGRADED, blocks, function)
 

@@ -43,7 +43,8 @@ def verdict(plan: DpuPlan, failures: Sequence[Failure] = (), *, applying: bool =
     findings = sorted(_findings(plan, failed, applying=applying), key=lambda finding: (finding.warning, finding.rank))
     if not findings:
         return DpuVerdict(State.READY, Reason.AS_CONFIGURED, "The DPU is as configured.", plan.problems)
-    first, texts = findings[0], [finding.text for finding in findings]
+    first = findings[0]
+    texts = [finding.text for finding in findings]
     if first.warning:
         texts[0] = f"The host's network is ready. Warning: {texts[0]}"
     changing = any(not each.warning and each.running for each in findings)

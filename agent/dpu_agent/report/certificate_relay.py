@@ -44,7 +44,8 @@ class CertificateRelay:
     def receive(self, annotations: Mapping[str, Any]) -> None:
         """Give the pod the certificate from the patched Node's annotations. The pod checks that it is for its key."""
         if (published := annotations.get(REQUEST, "")) != self._published:
-            self._published, self._published_at = published, time.monotonic()
+            self._published = published
+            self._published_at = time.monotonic()
         folder, _ = self._request()
         if folder is None or not (issued := annotations.get(ISSUED)):
             return

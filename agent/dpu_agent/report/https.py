@@ -28,8 +28,10 @@ FAILURES = (OSError, http.client.HTTPException, ValueError)
 """The exceptions that a request can raise. `describe_error` turns them into messages."""
 HEADER_TEXT = re.compile(r"[\x21-\x7e]+")
 """Matches a value that is safe in a request: printable ASCII without spaces."""
-_NOT_YET_VALID, _EXPIRED = 9, 10
-"""X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED of OpenSSL's x509_vfy.h."""
+
+# X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED of OpenSSL's x509_vfy.h.
+_NOT_YET_VALID = 9
+_EXPIRED = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +64,8 @@ def parse_server(url: str, tls: ssl.SSLContext, name: str = "") -> Server | None
     """Parse a server URL, or return None if it is not a plain https URL. `name` overrides the TLS server name."""
     try:
         parts = urllib.parse.urlsplit(url)
-        host, port = parts.hostname, parts.port
+        host = parts.hostname
+        port = parts.port
     except ValueError:  # invalid port or address
         return None
     extra = parts.username or parts.password or parts.query or parts.fragment

@@ -70,7 +70,8 @@ def read(root: Path, kubeconfig: str = "") -> Credentials:
 
 def _credentials(files: "_Files", raw: bytes) -> Credentials:
     context = current_context(read_document(raw))
-    cluster, user = context.cluster, context.user
+    cluster = context.cluster
+    user = context.user
     _reject_unsupported(cluster, user)
     certificate = files.content(user, "client-certificate")
     key = files.content(user, "client-key")

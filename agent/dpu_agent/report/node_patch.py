@@ -98,7 +98,9 @@ def _transport_error(credentials: Credentials, error: Exception) -> PatchError:
 
 
 def _status_error(credentials: Credentials, response: https.Response) -> PatchError:
-    node, status, message = credentials.node, response.status, _status_message(response.body, credentials.token)
+    node = credentials.node
+    status = response.status
+    message = _status_message(response.body, credentials.token)
     detail = f"HTTP {status}{': ' if message else ''}{message}"
     if 300 <= status < 400:
         return PatchError(

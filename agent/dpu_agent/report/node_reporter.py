@@ -175,7 +175,8 @@ class NodeReporter:
             wake: called when `host_drained` changes.
 
         """
-        loop, ended = asyncio.get_running_loop(), asyncio.Event()
+        loop = asyncio.get_running_loop()
+        ended = asyncio.Event()
         patcher = NodePatcher(timeout=self._timeout)
 
         def work() -> None:
@@ -266,7 +267,8 @@ class NodeReporter:
             self._pace.wrote(time.monotonic())
             self._on_node = report
             self._drained = drained = bool(report.boot_id) and annotations.get(HOST_DRAINED) == report.boot_id
-            previous_error, self._error = self._error, ""
+            previous_error = self._error
+            self._error = ""
         if previous_error:
             logger.info("The report was written to the Node again: %s.", report.state)
         if drained is not before:
@@ -277,7 +279,8 @@ class NodeReporter:
         with self._wake:
             if self._patcher is not patcher:  # the failure was caused by our own abort
                 return
-            previous_error, self._error = self._error, message
+            previous_error = self._error
+            self._error = message
             patching = error if isinstance(error, PatchError) else None
             self._pace.failed(
                 time.monotonic(),

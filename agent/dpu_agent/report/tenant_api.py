@@ -24,8 +24,10 @@ logger = logging.getLogger(__name__)
 
 _PODS = "/var/lib/kubelet/pods"
 _VOLUMES = "volumes/kubernetes.io~secret"
-_TENANT, _BOOTSTRAP = "tenant-kubeconfig", "tenant-bootstrap"
-"""Volumes of the operator's DaemonSet. The second replaces the first if the tenant uses node identity."""
+_TENANT = "tenant-kubeconfig"
+"""The volume of the operator's DaemonSet that has the tenant's kubeconfig."""
+_BOOTSTRAP = "tenant-bootstrap"
+"""The volume that replaces it if the tenant uses node identity."""
 _KUBELET_PROCESSES = "system.slice/kubelet.service/cgroup.procs"
 _CGROUP_ROOTS = ("fs/cgroup", "fs/cgroup/systemd")
 """Below /sys, for cgroups v2 and v1."""
@@ -81,7 +83,8 @@ class TenantApiWatch:
         self._stopped.wait(self._first)
         logged = ""
         while not self._stopped.is_set():
-            found, reason = None, ""
+            found = None
+            reason = ""
             try:
                 found = check(self._paths)
             except NotCheckedError as error:
@@ -163,7 +166,10 @@ def _server(folder: Path) -> https.Server:
     """Return the server from the kubeconfig in a mounted volume. Its credentials are not used."""
     try:
         if folder.name == _BOOTSTRAP:
-            url, authority, name, proxy = _text(folder / "server").strip(), _text(folder / "ca.crt"), "", ""
+            url = _text(folder / "server").strip()
+            authority = _text(folder / "ca.crt")
+            name = ""
+            proxy = ""
         else:
             cluster = current_context(read_document(_text(folder / "config").encode())).cluster
             url, name, proxy = (text_of(cluster, key) for key in ("server", "tls-server-name", "proxy-url"))

@@ -35,7 +35,9 @@ class CertificateIssuer:
     """Runs a task for each DPU with an order. `connect` returns a new client for the tenant."""
 
     def __init__(self, infra: Cluster, connect: Callable[[Access], Cluster], clock: Callable[[], dt.datetime]) -> None:
-        self._infra, self._connect, self._clock = infra, connect, clock
+        self._infra = infra
+        self._connect = connect
+        self._clock = clock
         self._orders: dict[str, tuple[CertificateOrder, Access]] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._slots = asyncio.Semaphore(AT_ONCE)

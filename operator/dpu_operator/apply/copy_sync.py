@@ -97,7 +97,8 @@ class CopySync:
         live = self._live(ref) if ref else None
         if not ref or live is None or not is_ours(live, self._watches.owner) or tenant_copies.malformed(key, source):
             return False
-        config, uid = self._watches.config, text_at(live, "metadata", "uid")
+        config = self._watches.config
+        uid = text_at(live, "metadata", "uid")
         self._copier.offer(ref, lambda: planning.copy_step(key, source, ref, config, uid=uid))
         return True
 

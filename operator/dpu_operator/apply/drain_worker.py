@@ -41,8 +41,10 @@ LATE = "late"
 """The outcome of a step that was planned for a state that no longer exists."""
 FAILED = "failed"
 """The outcome of a step that is retried without being reported in the status. The log has the error."""
-TRIES, PAUSE = 10, 1.0
-"""Attempts to release hosts, and the seconds between them. A maintenance operator may have to release them first."""
+TRIES = 10
+"""Attempts to release hosts. A maintenance operator may have to release them first."""
+PAUSE = 1.0
+"""Seconds between those attempts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +114,8 @@ class DrainWorker:
         if steps and self._task is None and not self._closed:
             self._task = asyncio.create_task(self._work(steps, tenant), name="hosts of DPUs")
         elif not steps:
-            self.refusals, self.forbidden = {}, frozenset()
+            self.refusals = {}
+            self.forbidden = frozenset()
 
     async def _work(self, steps: tuple[HostStep, ...], tenant: Cluster | None) -> None:
         slots = asyncio.Semaphore(AT_ONCE)
@@ -129,7 +132,8 @@ class DrainWorker:
             results = await asyncio.gather(*(limited(step) for step in steps))
             self._done |= {(step.ref, step.why): now for step, each in zip(steps, results, strict=True) if not each.why}
             refused = {each.subject: each.why for each in results if each.subject}
-            changed, self.refusals = refused != self.refusals, refused
+            changed = refused != self.refusals
+            self.refusals = refused
             self.forbidden = frozenset(each.subject for each in results if each.forbidden)
             if refused and changed:
                 self._on_change()  # update the status now; new steps wait until this task ends
@@ -244,7 +248,8 @@ async def restore_all_hosts(owner: str, tenant: Cluster) -> bool:
     try:
         for attempt in range(TRIES):
             nodes, _ = await tenant.list(NODE, keep=tenant_node)
-            untainting, is_drained = taints.remove_all(owner, nodes), bool(planned.restore_all_hosts(owner, nodes, ()))
+            untainting = taints.remove_all(owner, nodes)
+            is_drained = bool(planned.restore_all_hosts(owner, nodes, ()))
             if not (untainting or is_drained):
                 return True
             maintenances = await _maintenances(tenant) if is_drained else ()

@@ -73,7 +73,10 @@ class TokenRenewer:
         wrote: Callable[[Ref, Obj | None], None],
         on_change: Callable[[], None],
     ) -> None:
-        self._infra, self._clock, self._wrote, self._on_change = infra, clock, wrote, on_change
+        self._infra = infra
+        self._clock = clock
+        self._wrote = wrote
+        self._on_change = on_change
         self._attempts: dict[Ref, _Attempts] = {}
         self._task: asyncio.Task[None] | None = None
         self.retry_at: dt.datetime | None = None
@@ -101,7 +104,8 @@ class TokenRenewer:
 
     def _history(self, secret: Obj) -> _Attempts:
         """Return the attempts for the Secret's token. Only a kubeconfig from another writer ends a pause."""
-        ref, content = ref_of(secret), text_at(secret, "data", KEY)
+        ref = ref_of(secret)
+        content = text_at(secret, "data", KEY)
         known = self._attempts.get(ref)
         if known is None or content != known.content:
             pause = known.not_before if known and content == known.written else None
@@ -109,7 +113,8 @@ class TokenRenewer:
         return self._attempts[ref]
 
     async def _attempt(self, renewal: Renewal, attempts: _Attempts, tenant: Cluster) -> None:
-        secret, lifetime = ref_of(renewal.secret), max(renewal.lifetime, SHORTEST_LIFETIME)
+        secret = ref_of(renewal.secret)
+        lifetime = max(renewal.lifetime, SHORTEST_LIFETIME)
         # Set first, so that even a bug can't cause a busy loop.
         attempts.not_before = self._clock() + min(PAUSE, lifetime / 10)
         try:
@@ -122,7 +127,8 @@ class TokenRenewer:
             if attempts.failures:  # a single failure may be a lost connection, or a conflict
                 attempts.problem = _describe(error)
             delay = min(FIRST_RETRY * 2 ** min(attempts.failures, 10), RETRY_CAP, lifetime / 20)
-            attempts.failures, attempts.not_before = attempts.failures + 1, self._clock() + delay
+            attempts.failures = attempts.failures + 1
+            attempts.not_before = self._clock() + delay
             logger.warning("%s: The token could not be renewed. %s", secret, _describe(error))
         finally:
             self._task = None

@@ -289,7 +289,8 @@ class _Runner:
                 await self._run_once(stopped)
             except Exception as error:
                 logger.exception("kopf stopped with an error. Restarting it.")
-                self._error, self._failed_at = f"{type(error).__name__}: {error}", time.monotonic()
+                self._error = f"{type(error).__name__}: {error}"
+                self._failed_at = time.monotonic()
                 await asyncio.wait({stopped}, timeout=RESTART_DELAY)
 
     async def _await_crd(self, stopped: "asyncio.Task[Any]") -> None:

@@ -35,7 +35,8 @@ class Deletion:
 
     async def advance(self) -> str:
         """Do what can be done now. Return what the deletion still waits for, or '' if it is complete."""
-        reconciler, watches = self._reconciler, self._reconciler.watches
+        reconciler = self._reconciler
+        watches = self._reconciler.watches
         logs.resource.set(reconciler.title)
         if not self._controller.infra.settled:
             return _STARTING

@@ -24,7 +24,8 @@ class Planner:
         The caller must not `await` between reading `infra` and `tenant` from `stores` and this call, or changes in
         between would be lost.
         """
-        basis, self._basis = self._basis, None  # if planning raises, the next plan is a full one
+        basis = self._basis
+        self._basis = None  # if planning raises, the next plan is a full one
         changes = self._changes() if stores == self._stores else None
         plan = None
         if basis is not None and changes is not None:

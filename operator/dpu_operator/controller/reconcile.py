@@ -109,14 +109,16 @@ class Reconciler:
 
         """
         logs.resource.set(self.title)
-        self.running, self._deletion_plan = True, deletion_plan
+        self.running = True
+        self._deletion_plan = deletion_plan
         stop = asyncio.ensure_future(until)
         delay: float | None = 0.0
         try:
             while not (stop.done() or self._closed):
                 await self._wakeups.wait(stop, delay, pause=self._synced, at_least=self._throttle.delay)
                 if not (stop.done() or self._closed):
-                    began, failures = time.monotonic(), self._failures
+                    began = time.monotonic()
+                    failures = self._failures
                     delay = await self._try_reconcile()
                     self._wakeups.ended()
                     self.status.record.ended(time.monotonic() - began, failed=self._failures > failures)

@@ -48,7 +48,8 @@ class Gaps:
     @contextlib.contextmanager
     def planning(self, charge: Callable[[float], None]) -> Iterator[None]:
         """Time a plan, and pass the processor time that it took to `charge`."""
-        began, processor = _time(), time.thread_time()
+        began = _time()
+        processor = time.thread_time()
         try:
             yield
         finally:

@@ -24,8 +24,9 @@ from dpu_operator.model.service import HostService
 from dpu_operator.plan.nodes.host_label import PROGRESS
 from dpu_shared.errors import UserError
 
-FIRST_INTERVAL, LONGEST_INTERVAL = 0.2, 2.0
-"""Seconds between two observations. The interval doubles while nothing changes."""
+# Seconds between two observations. The interval doubles while nothing changes.
+FIRST_INTERVAL = 0.2
+LONGEST_INTERVAL = 2.0
 
 
 class Status(enum.StrEnum):
@@ -51,7 +52,8 @@ class Rollout:
             transitions, key=lambda each: (each.changes_host, schedule.priority(each.name, budget))
         )
         self.first_failure = next((each.failure for each in self.transitions if each.failure), None)
-        self._settings, self._began = settings, seen.now
+        self._settings = settings
+        self._began = seen.now
         self._direction = Direction.HAND_OVER if seen.infra else Direction.TAKE_BACK
         self._statuses = dict.fromkeys(transitions, Status.NOT_STARTED)
         self._deadlines: dict[Transition, float] = {}
@@ -108,7 +110,8 @@ class Rollout:
         return self.in_flight() or self._next()
 
     async def _round(self, clusters: Observer) -> None:
-        in_flight, following = self.in_flight(), self._next()
+        in_flight = self.in_flight()
+        following = self._next()
         try:
             seen = await clusters.observe([each.name for each in (*in_flight, *following)])
         except ClusterUnreachableError as error:

@@ -50,7 +50,8 @@ class InventoryReader:
             UserError: a request has failed. With `partial`, the kind is recorded as unread instead.
 
         """
-        objects, unread = {}, {}
+        objects = {}
+        unread = {}
 
         async def read_kind(kind: Kind) -> None:
             try:

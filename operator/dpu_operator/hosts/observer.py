@@ -72,7 +72,9 @@ class OperatorsView:
     def __init__(
         self, client: Cluster, infra: Callable[[], Awaitable[InfraCluster]], tenant: Callable[[], TenantCluster]
     ) -> None:
-        self.client, self._infra, self._tenant = client, infra, tenant
+        self.client = client
+        self._infra = infra
+        self._tenant = tenant
 
     async def read(self) -> InfraCluster:
         return dataclasses.replace(await self._infra(), operator_running=True)
@@ -123,7 +125,8 @@ class Observer:
         self.tenant = tenant
         self.inventory = InventoryReader(tenant)
         self._infra = infra
-        self._namespace, self._by_operator = namespace, by_operator
+        self._namespace = namespace
+        self._by_operator = by_operator
         self._tenant_lists = {
             NODES: WatchedList(tenant, NODES, keep=_without_images, relevant=_marks),
             CARDS: WatchedList(tenant, CARDS),
@@ -159,7 +162,9 @@ class Observer:
 
     async def rest(self) -> None:
         """Release what only checks and transitions need."""
-        used, self.inventory, self._rendered = self.inventory, InventoryReader(self.tenant), {}
+        used = self.inventory
+        self.inventory = InventoryReader(self.tenant)
+        self._rendered = {}
         await used.aclose()
 
     async def observe(self, names: Collection[str] = ()) -> Observation:
@@ -185,7 +190,8 @@ class Observer:
         infra = await self._infra.read() if self._infra else None
         if infra is not None:
             snapshot.require_tenant(side.tenant, infra)
-        now, detailed = infra.now if infra else self.tenant.now(), dict(zip(present, pods, strict=True))
+        now = infra.now if infra else self.tenant.now()
+        detailed = dict(zip(present, pods, strict=True))
         return Observation(side, nodes, detailed, dict(self._rendered), infra, now, self._by_operator)
 
     async def readiness(self, host: HostState, dpu: ServingDpu, inventory: Inventory) -> tuple[ServingDpu, Readiness]:
@@ -251,7 +257,9 @@ class _AdministratorsInfra:
     """Reads the infra cluster for a command, whose resource may come from a file."""
 
     def __init__(self, client: Cluster, config: Obj, *, preview: bool) -> None:
-        self.client, self._config, self._preview = client, config, preview
+        self.client = client
+        self._config = config
+        self._preview = preview
         namespace = config["metadata"]["namespace"]
         pods = WatchedList(client, Ref(POD, namespace, ""), labels=OPERAND_SELECTOR, keep=operand_pod)
         self._lists = {NODES: WatchedList(client, NODES, keep=infra_node), Ref(POD, namespace, OPERAND_SELECTOR): pods}
@@ -269,7 +277,8 @@ class _AdministratorsInfra:
             await each.aclose()
 
     async def read(self) -> InfraCluster:
-        api, meta = self.client, self._config["metadata"]
+        api = self.client
+        meta = self._config["metadata"]
         resource = Ref(OVN_KUBE_CONFIG, meta["namespace"], meta["name"])
         refs = (resource, POOLS, Ref(CONFIG_MAP, meta["namespace"], ""))
         with user_errors(api.access, "list nodes and ovnkubeconfigs"):

@@ -64,13 +64,16 @@ class HostsWorker:
     """Maintains the hosts of one resource, and calls `on_change` when there is something new to report."""
 
     def __init__(self, controller: WorkerContext, view: OperatorsView, *, on_change: Callable[[], None]) -> None:
-        self._controller, self._view, self._on_change = controller, view, on_change
+        self._controller = controller
+        self._view = view
+        self._on_change = on_change
         self._task: asyncio.Task[None] | None = None
         self._fingerprint = ""
         self._changed = asyncio.Event()
         self._inputs: object = None
         self._findings: PassResult | None = None
-        self._reported_at, self._pause = 0.0, 0.0
+        self._reported_at = 0.0
+        self._pause = 0.0
         self._announced: set[Hashable] = set()
         self._notes: list[Condition] = []
         self._closed = False
@@ -88,7 +91,8 @@ class HostsWorker:
             return status_report.unknown(infra.config, why or "the tenant's kubeconfig can't be used")
         found = diff_spec(infra, tenant)
         if not (found.moves or found.served):
-            access, self._findings = None, None
+            access = None
+            self._findings = None
         self._run_with(access, infra)
         self._pause = len(tenant.nodes) / _NODES_PER_SECOND
         if (inputs := (found, mapped, detect(tenant).version)) != self._inputs:
@@ -102,7 +106,8 @@ class HostsWorker:
 
     def take_notes(self) -> list[Condition]:
         """Return the Events since the last call."""
-        notes, self._notes = self._notes, []
+        notes = self._notes
+        self._notes = []
         return notes
 
     async def close(self) -> None:
@@ -114,7 +119,8 @@ class HostsWorker:
         await cancel_and_wait(self._task)
 
     def _announce(self, current: StatusBuilder, infra: InfraCluster, tenant: TenantCluster) -> None:
-        events, notes = dict(current.events()), []
+        events = dict(current.events())
+        notes = []
         if finished := {host: way for host, way in current.diff.done.items() if (host, way) in self._announced}:
             dpus = serving_dpus(infra, tenant)
             for node in (node for node in tenant.nodes if name_of(node) in finished):
@@ -124,7 +130,8 @@ class HostsWorker:
         notes += [event for key, event in events.items() if key not in self._announced]
         for note in notes:
             logger.info("%s", note.message)
-        self._announced, self._notes = set(events), self._notes + notes
+        self._announced = set(events)
+        self._notes = self._notes + notes
 
     def _run_with(self, access: Access | None, infra: InfraCluster) -> None:
         """Keep a task for this kubeconfig, or none. The end of another one causes the offer that starts the next."""
@@ -159,12 +166,16 @@ class HostsWorker:
             await asyncio.sleep(operator_pass.LONGEST_RECHECK)
 
     async def _loop(self, hosts: PassRunner) -> None:
-        last, repeats, errors, good_at = PassResult(), 0, 0, time.monotonic()
+        last = PassResult()
+        repeats = 0
+        errors = 0
+        good_at = time.monotonic()
         while True:
             self._changed.clear()
             found, failed = await _attempt(hosts.run_pass, last)
             errors = errors + 1 if failed or found.unwritten else 0
-            last, repeats = found, repeats + 1 if found == last else 0
+            repeats = repeats + 1 if found == last else 0
+            last = found
             good_at = good_at if errors > 1 else time.monotonic()
             is_tolerated = time.monotonic() < good_at + TOLERATED
             is_published = self._publish(dataclasses.replace(found, unwritten="") if is_tolerated else found)
@@ -188,7 +199,8 @@ class HostsWorker:
             only_messages = before is not None and dataclasses.replace(before, messages=found.messages) == found
             if only_messages and time.monotonic() < self._reported_at + MESSAGE_INTERVAL:
                 return False
-            self._findings, self._reported_at = found, time.monotonic()
+            self._findings = found
+            self._reported_at = time.monotonic()
             self._on_change()
         return True
 

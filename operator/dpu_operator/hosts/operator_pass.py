@@ -36,8 +36,10 @@ from dpu_shared.errors import UserError
 
 logger = logging.getLogger(__name__)
 
-FIRST_RECHECK, LONGEST_RECHECK = 1.0, 120.0
-"""Seconds until checks that have not passed are repeated. They cost requests for each host, and a forecast."""
+# Seconds until checks that have not passed are repeated. They cost requests for each host, and a forecast.
+FIRST_RECHECK = 1.0
+LONGEST_RECHECK = 120.0
+
 UNCHECKED = "checks"
 """The name of the one line that a host gets if its checks could not run."""
 PROOF = dt.timedelta(hours=1)
@@ -53,13 +55,16 @@ class PassRunner:
     """Maintains the hosts of the OVNKubeConfig `owner`. `slots` is the lock under which drains cordon hosts."""
 
     def __init__(self, clusters: Observer, owner: str, slots: asyncio.Lock) -> None:
-        self._clusters, self._owner, self._slots = clusters, owner, slots
+        self._clusters = clusters
+        self._owner = owner
+        self._slots = slots
         self._detailed: list[Move] = []
         """The hosts that the next pass reads in detail, and can therefore change."""
         self._transitions: dict[tuple[str, Direction], Transition] = {}
         self._checked: dict[str, list[CheckLine]] = {}
         self._check_inputs: object = None
-        self._recheck_after, self._checked_at = FIRST_RECHECK, _NEVER
+        self._recheck_after = FIRST_RECHECK
+        self._checked_at = _NEVER
         self.next_pass_in: float | None = None
         """The seconds until another pass is due even without a change, if it is."""
 
@@ -84,7 +89,8 @@ class PassRunner:
         self._detailed = under_way
         errors = await map_concurrently(partial(self._advance, seen=seen, moves=moves), under_way)
         failed = {move.host: error for move, error in zip(under_way, errors, strict=True) if error}
-        unwritten, waits = await self._write(needed), {}
+        unwritten = await self._write(needed)
+        waits = {}
         if all(move.host in seen.pods for move in under_way):
             await self._check(seen, found, needed)
             waits = await self._start_one(seen, found, PassResult(checks=self._checked, errors=failed))
@@ -108,11 +114,14 @@ class PassRunner:
 
     async def _keep_transitions(self, moves: Sequence[Move], seen: Observation, found: SpecDiff) -> None:
         """Plan the next step of each of these hosts, and forget the others."""
-        before, self._transitions = self._transitions, {}
+        before = self._transitions
+        self._transitions = {}
         for move in moves:
-            key, view = (move.host, move.direction), _view(seen, move.direction)
+            key = (move.host, move.direction)
+            view = _view(seen, move.direction)
             if transition := before.pop(key, None):
-                transition.settings, transition.failure = found.settings, None
+                transition.settings = found.settings
+                transition.failure = None
                 transition.plan(view)
             self._transitions[key] = transition or Transition(move.host, view, found.settings, self._owner)
         await map_concurrently(Transition.aclose, before.values())
@@ -122,7 +131,9 @@ class PassRunner:
         transition = self._transitions.get((move.host, move.direction))
         if transition is None:
             return ""
-        node, step, settings = transition.host.node, transition.next_step, transition.settings
+        node = transition.host.node
+        step = transition.next_step
+        settings = transition.settings
         attempt = {MOVED_BY: self._owner, ATTEMPT: str(settings.attempt)}
         if move.failure and FAILURE not in annotations_of(node):
             await self._record(transition, attempt | {FAILURE: move.failure})
@@ -150,7 +161,8 @@ class PassRunner:
 
     async def _write(self, needed: managed_objects.ManagedObjects) -> str:
         """Admit, taint and prepare hosts. Return the first error, which keeps no other host from its turn."""
-        errors, api = [], self._clusters.tenant
+        errors = []
+        api = self._clusters.tenant
         for change in needed.writes:
             try:
                 with user_errors(api.access, "prepare hosts", which="tenant"):
@@ -166,7 +178,9 @@ class PassRunner:
         moves = checked_moves(found, seen, held=found.settings.paused)
         inputs = (found.settings, needed.writes, sorted({e.message for lines in needed.drift.values() for e in lines}))
         if inputs != self._check_inputs:
-            self._check_inputs, self._recheck_after, self._checked_at = inputs, FIRST_RECHECK / 2, _NEVER
+            self._check_inputs = inputs
+            self._recheck_after = FIRST_RECHECK / 2
+            self._checked_at = _NEVER
         self._checked = {move.host: self._checked[move.host] for move in moves if move.host in self._checked}
         findings = PassResult(checks=self._checked)
         repeated = [move for move in moves if found.settings.paused or findings.apply(move).held]
@@ -175,7 +189,8 @@ class PassRunner:
         if due:
             self._checked |= await run_checks(self._clusters, self._clusters.tenant, found, due)
         if due and remaining <= 0:
-            self._checked_at, self._recheck_after = seen.now, min(2 * self._recheck_after, LONGEST_RECHECK)
+            self._checked_at = seen.now
+            self._recheck_after = min(2 * self._recheck_after, LONGEST_RECHECK)
             remaining = self._recheck_after
         self.next_pass_in = max(remaining, FIRST_RECHECK) if repeated or due else None
 
@@ -246,7 +261,8 @@ async def run_checks(
 async def _check_direction(
     clusters: Observer, account: Cluster, found: SpecDiff, seen: Observation, names: Sequence[str]
 ) -> dict[str, list[CheckLine]]:
-    direction, denied = Direction.HAND_OVER if seen.infra else Direction.TAKE_BACK, []
+    direction = Direction.HAND_OVER if seen.infra else Direction.TAKE_BACK
+    denied = []
     with user_errors(account.access, "review the operator's access", which="tenant"):
         if missing := await permissions.missing(account, verify=bool(seen.infra and found.settings.verify)):
             message = f"The operator's account in the tenant may not {listed(missing)}."

@@ -46,8 +46,12 @@ from dpu_operator.plan.nodes.host_label import (
 from dpu_shared.errors import UserError
 from dpu_shared.safe_text import bounded
 
-ERROR, REJECTED, TIMED_OUT, INTERRUPTED = 1, 3, 4, 130
-"""Exit codes."""
+# Exit codes.
+ERROR = 1
+REJECTED = 3
+TIMED_OUT = 4
+INTERRUPTED = 130
+
 REPLACEMENT_TIMEOUT = 120.0
 """Seconds for which evicted workloads may stay Pending after the last host is back."""
 _SHOWN = 10
@@ -90,7 +94,9 @@ class Transition:
     """The phases that remain."""
 
     def __init__(self, name: str, seen: Observation, settings: HostsSettings, owner: str = "") -> None:
-        self.name, self.settings, self._owner = name, settings, owner
+        self.name = name
+        self.settings = settings
+        self._owner = owner
         self.lines: Sequence[str] = ()
         """What it is doing or waiting for."""
         self.failure: HostFailure | None = None
@@ -132,7 +138,8 @@ class Transition:
         if self.name not in seen.pods:
             known = ", ".join(sorted(seen.nodes)[:_SHOWN])
             raise UserError(f"The tenant has no node {self.name}.", f"Use the name of a Node, such as: {known}.")
-        self._seen, self.host = seen, seen.host(self.name)
+        self._seen = seen
+        self.host = seen.host(self.name)
         verify = self.host.is_unverified if self.settings.verify is None else self.settings.verify
         self._verifies = verify and seen.infra is not None
         if seen.infra is None:
@@ -151,7 +158,9 @@ class Transition:
 
     async def check(self, clusters: Observer, placement: Placement) -> None:
         """Run the checks, and fail if one does. A host that needs no change is not checked."""
-        seen, dpu, readiness = self._seen, self._seen.dpus.get(self.name), Readiness()
+        seen = self._seen
+        dpu = self._seen.dpus.get(self.name)
+        readiness = Readiness()
         if seen.infra is None:
             self.checks = await _compute(seen, partial(preflight.before_take_back, self.host, placement))
         elif dpu and self.host.is_handed_over:
@@ -184,7 +193,8 @@ class Transition:
             others_return: whether other hosts are under way. Pending workloads may be waiting for their room.
 
         """
-        step, api = self.next_step, clusters.tenant
+        step = self.next_step
+        api = clusters.tenant
         try:
             with user_errors(api.access, "change nodes and evict pods", which="tenant"):
                 if self._needs_claim() and not (isinstance(step, Action) and step.begins):
@@ -211,7 +221,8 @@ class Transition:
             self.fail(HostFailure(ERROR, (f"error: {error.message}", error.hint), cause=(error.message,), error=error))
 
     def fail(self, failure: HostFailure) -> None:
-        self.failure, self.lines = failure, failure.lines
+        self.failure = failure
+        self.lines = failure.lines
 
     async def record(self, api: Cluster, annotations: Obj, patch: Obj | None = None) -> bool:
         """Annotate the Node, alone or as part of a patch. Return False if it has changed since it was observed."""
@@ -231,7 +242,8 @@ class Transition:
 
     async def aclose(self) -> None:
         """Stop the verification, and wait until it has deleted its namespace."""
-        task, self._verification = self._verification, None
+        task = self._verification
+        self._verification = None
         await cancel_and_wait(task)
 
     def _needs_claim(self) -> bool:
@@ -305,7 +317,8 @@ class Transition:
             self._verification = None
             raise
         except UserError as error:
-            checks, cause = "it could not run", (error.message, error.hint)
+            checks = "it could not run"
+            cause = (error.message, error.hint)
             failure = HostFailure(ERROR, (f"error: {error.message}", error.hint, _ADVICE), cause=cause, error=error)
         else:
             checks = ", ".join(line.name for line in lines if line.result is CheckResult.FAILED)

@@ -89,7 +89,8 @@ class Access:
             return client_context(self.ca_pem, self.pair_pem)
         context = system_context()
         if self.insecure:
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
         if self.pair_pem:
             load_pair(context, self.pair_pem)
         return context

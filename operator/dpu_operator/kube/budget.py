@@ -42,8 +42,9 @@ EVENT_BURST = 1 * MIB
 EVENT_RATE = 4 * MIB
 """Bytes of watch events per second after that. It is above READ_RATE, so that a lasting flood is still reported."""
 
-_BYTES_PER_VALUE, _BYTES_PER_CONTAINER = 45, 70
-"""CPython's average overhead for objects like a Node."""
+# CPython's average overhead for objects like a Node.
+_BYTES_PER_VALUE = 45
+_BYTES_PER_CONTAINER = 70
 
 
 class OverBudget(Unreachable):
@@ -138,7 +139,8 @@ class Share:
 
     def resize(self, *, memory: int, objects: int = 0) -> None:
         """Set the current usage. Raise `OverBudget` if the pool has no room for it."""
-        self.memory, self.objects = memory, objects
+        self.memory = memory
+        self.objects = objects
         self._pool.check()
 
     def close(self) -> None:

@@ -91,7 +91,8 @@ class Cluster:
     ) -> None:
         self.access = access
         self.budget = budget
-        self._permit, self._manager = permit, manager
+        self._permit = permit
+        self._manager = manager
         self.request_timeout = request_timeout
         self.connect_timeout = min(5.0, request_timeout / 2) if connect_timeout is None else connect_timeout
         self._transport = Transport(access)

@@ -150,7 +150,9 @@ class Leader:
 
     async def _try_renew(self) -> bool:
         """Try to acquire or renew the Lease, and return whether that succeeded."""
-        began, problem, is_successor = time.monotonic(), "", False
+        began = time.monotonic()
+        problem = ""
+        is_successor = False
         try:
             self._other = await self._claim()
             if self._other:
@@ -168,7 +170,8 @@ class Leader:
             problem = f"{PLACE}, used for leader election, cannot be acquired: {error}. Retrying."
         if problem and problem != self._problem:
             logger.warning("%s", problem)
-        self._problem, self.is_successor = problem, is_successor
+        self._problem = problem
+        self.is_successor = is_successor
         return not problem
 
     def _is_sibling(self, holder: Process) -> bool:
@@ -219,7 +222,8 @@ class Leader:
             return not _is_running(holder.pid)
         if holder.namespace and holder.namespace == self._me.namespace and await self._pod_has_exited(holder):
             return True
-        version, now = str(lease["metadata"]["resourceVersion"]), time.monotonic()
+        version = str(lease["metadata"]["resourceVersion"])
+        now = time.monotonic()
         if self._unchanged[0] != version:
             self._unchanged = (version, now)
         return now - self._unchanged[1] > int(lease["spec"].get("leaseDurationSeconds") or self._times.duration)

@@ -215,7 +215,8 @@ class ListWatch:
     async def _watch(self) -> AsyncGenerator[Changed, None]:
         """Yield the changes of one watch request."""
         stream = await self._open()
-        opened, longest = time.monotonic(), SERVER_ERROR_DELAY
+        opened = time.monotonic()
+        longest = SERVER_ERROR_DELAY
         try:
             with self._link.streaming():
                 async with aclosing(stream):
@@ -280,7 +281,8 @@ class ListWatch:
                 return None
             silent = Unreachable(f"no event or bookmark for {SILENCE:g} s", sent=True)
         finally:
-            self._silence_timeout, self._renewed = None, False
+            self._silence_timeout = None
+            self._renewed = False
         raise silent
 
     def _advance(self, obj: Obj) -> None:

@@ -75,11 +75,13 @@ class Login:
 
     def _run(self, renewal: Future[None]) -> None:
         try:
-            new, old = self._load(), self.credential
+            new = self._load()
+            old = self.credential
             # Connections are pooled by TLS context. Only a new certificate needs new ones.
             self.credential = replace(new, tls=old.tls) if new.pair_pem == old.pair_pem else new
             self.problem = ""
         except UserError as error:
-            self.problem, self._retry_at = error.message, time.monotonic() + FAILURE_DELAY
+            self.problem = error.message
+            self._retry_at = time.monotonic() + FAILURE_DELAY
         finally:
             renewal.set_result(None)

@@ -19,8 +19,11 @@ LINE = 100
 _PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
 _NO_JOURNAL = (b"options present and query resolved to log files", b"log not found for")
 """The kubelet's responses, with HTTP 200, for a unit that has no journal."""
-_OUT, _ERR, _STATUS = 1, 2, 3
-"""The channel, which is the first byte of each message. The last channel carries the exit status."""
+
+# The channel, which is the first byte of each message. The last channel carries the exit status.
+_OUT = 1
+_ERR = 2
+_STATUS = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +116,8 @@ async def _read_tail(cluster: Cluster, ref: Ref, subresource: str, query: str, l
     """Return the end of a response, starting at a line boundary."""
     response = await cluster.output(ref, subresource, query)
     chunks: deque[bytes] = deque()
-    size, cut = 0, False
+    size = 0
+    cut = False
     failure: ClusterError | None = None
     try:
         async with asyncio.timeout(limits.timeout):

@@ -22,7 +22,8 @@ class Proxies:
         proxy = self.by_scheme.get(scheme, "")
         if not proxy or is_loopback(host):
             return ""
-        name, number = host.strip("[]").rstrip(".").lower(), port or _PORTS.get(scheme, 0)
+        name = host.strip("[]").rstrip(".").lower()
+        number = port or _PORTS.get(scheme, 0)
         return "" if any(_bypasses_proxy(entry, name, number) for entry in self.exceptions) else proxy
 
 

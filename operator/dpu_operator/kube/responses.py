@@ -61,7 +61,8 @@ class Lines:
         for line in complete:
             if self._pieces:
                 line = b"".join((*self._pieces, line))  # noqa: PLW2901 - the line's beginning came earlier
-                self._pieces, self._size = [], 0
+                self._pieces = []
+                self._size = 0
             if line:
                 yield line
         if rest:
@@ -126,7 +127,8 @@ def to_event(line: bytes, *, secret: str) -> tuple[str, Obj]:
 
 def list_parts(page: Obj) -> tuple[Obj, list[Obj]]:
     """Return a list's metadata and items. A malformed list is an error: treating it as empty would delete copies."""
-    metadata, found = page.get("metadata"), page.get("items", ())
+    metadata = page.get("metadata")
+    found = page.get("items", ())
     if found is None:
         found = []  # how Go writes an empty list
     is_list = str(page.get("kind", "")).endswith("List") and isinstance(found, list) and all(map(_is_object, found))

@@ -17,11 +17,13 @@ class ServerClock:
     """Follows the clock of one server."""
 
     def __init__(self) -> None:
-        self._date, self._received = "", 0.0
+        self._date = ""
+        self._received = 0.0
 
     def note(self, date: str) -> None:
         """Record the header of a response that has just arrived. It is parsed only when it is needed."""
-        self._date, self._received = date, time.monotonic()
+        self._date = date
+        self._received = time.monotonic()
 
     def now(self) -> dt.datetime:
         """Return the server's time, or the local time if its last response had no valid date."""

@@ -29,7 +29,8 @@ from dpu_operator.model.service import Claim
 
 _T_co = TypeVar("_T_co", covariant=True)
 
-STALLED, RECONCILING = "Stalled", "Reconciling"
+STALLED = "Stalled"
+RECONCILING = "Reconciling"
 
 
 def own_conditions(config: Obj) -> list[Obj]:

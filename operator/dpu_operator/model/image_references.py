@@ -40,10 +40,12 @@ def parse(text: str) -> Reference | None:
     rest, _, digest = text.partition("@")
     if "@" in text and not is_digest(digest):
         return None
-    name, tag = rest, ""
+    name = rest
+    tag = ""
     head, colon, tail = rest.rpartition(":")
     if colon and "/" not in tail:
-        name, tag = head, tail
+        name = head
+        tag = tail
         if not _TAG.fullmatch(tag):
             return None
     host, repository = _split(name)

@@ -226,6 +226,7 @@ _KNOWN_KINDS = {
 
 def kind_of(obj: Obj) -> Kind:
     """Return the type of an object. For an unknown type, the plural and the scope are only guesses."""
-    api_version, kind = str(obj["apiVersion"]), str(obj["kind"])
+    api_version = str(obj["apiVersion"])
+    kind = str(obj["kind"])
     group, _, version = api_version.rpartition("/")
     return _KNOWN_KINDS.get((api_version, kind)) or Kind(group, version, f"{kind.lower()}s", kind)

@@ -56,5 +56,6 @@ class HostLeases:
         return dt.timedelta(seconds=seconds) if isinstance(seconds, int) and abs(seconds) <= DURATION_LIMIT else None
 
     def end(self, host: str) -> dt.datetime | None:
-        renewed, duration = parse_time(text_at(self.objects.get(host), "spec", "renewTime")), self.duration(host)
+        renewed = parse_time(text_at(self.objects.get(host), "spec", "renewTime"))
+        duration = self.duration(host)
         return renewed + duration if renewed and duration is not None else None

@@ -47,8 +47,11 @@ FINISHED = "status.phase!=Pending,status.phase!=Running"
 FINALIZER = "dpu.openshift.io/finalizer"
 ACCOUNTS_NAMESPACE = "dpu-network-operator"
 """The tenant namespace that contains the two accounts of `tenant-rbac`."""
-OPERATOR_ACCOUNT, DPUS_ACCOUNT = "dpu-operator", "dpu-ovnkube"
-"""The names of those accounts, and of their roles and bindings."""
+
+# The names of those accounts, and of their roles and bindings.
+OPERATOR_ACCOUNT = "dpu-operator"
+DPUS_ACCOUNT = "dpu-ovnkube"
+
 RENEWAL_ANNOTATION = "dpu.openshift.io/token-renewal"
 """On a kubeconfig's Secret: `enabled` or `disabled`. Without it, the token is renewed if the tenant permits that."""
 CREDENTIAL_ANNOTATION = "dpu.openshift.io/dpu-credential"

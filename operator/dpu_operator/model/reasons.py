@@ -24,7 +24,9 @@ class Reason(enum.StrEnum):
         """Create a member whose value is `word`."""
         member = str.__new__(cls, word)
         member._value_ = word
-        member.course, member.meaning, member.remedy = course, meaning, remedy
+        member.course = course
+        member.meaning = meaning
+        member.remedy = remedy
         return member
 
     @property

@@ -50,7 +50,8 @@ def _is_wildcard(toleration: Obj) -> bool:
 
 
 def _satisfies(expression: Obj, labels: Mapping[str, str]) -> bool:
-    key, values = expression.get("key", ""), expression.get("values") or []
+    key = expression.get("key", "")
+    values = expression.get("values") or []
     match expression.get("operator"):
         case "In":
             return key in labels and labels[key] in values

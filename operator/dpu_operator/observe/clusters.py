@@ -60,16 +60,20 @@ def infra_cluster(
     source: Source, config: Obj, *, others: tuple[Obj, ...], delivery: Kind, now: dt.datetime
 ) -> InfraCluster:
     """Build a snapshot of the infra cluster for one OVNKubeConfig. The arguments become fields of the result."""
-    space, pool_name = config["metadata"]["namespace"], config["spec"]["poolName"]
-    nodes, pods = source[Ref(NODE, None, "")], source[Ref(POD, space, scope.OPERAND_SELECTOR)]
+    space = config["metadata"]["namespace"]
+    pool_name = config["spec"]["poolName"]
+    nodes = source[Ref(NODE, None, "")]
+    pods = source[Ref(POD, space, scope.OPERAND_SELECTOR)]
     written = {kind: source[Ref(kind, space, "")] for kind in scope.WRITTEN_KINDS}
     gates = {kind: source[Ref(kind, space, "")] for kind in scope.GATE_KINDS}
     gate_pods = source[Ref(POD, space, scope.GATE_SELECTOR)]
     live = {Ref(kind, space, name_of(obj)): obj for kind, found in (written | gates).items() for obj in found.objects}
-    pool, ours = Seen(Visibility.PRESENT, pool_state.of_role(pool_name)), Seen(Visibility.ABSENT)
+    pool = Seen(Visibility.PRESENT, pool_state.of_role(pool_name))
+    ours = Seen(Visibility.ABSENT)
     if delivery == MACHINE_CONFIG:
         ref = Ref(MACHINE_CONFIG, None, machine_config_name(pool_name))
-        pool, ours = one(source, Ref(MACHINE_CONFIG_POOL, None, pool_name)), one(source, ref)
+        pool = one(source, Ref(MACHINE_CONFIG_POOL, None, pool_name))
+        ours = one(source, ref)
         live |= {ref: ours.object} if ours.object else {}
     target = pool_state.target(pool.object) if pool.object else ""
     read = (found.objects for ref, found in source.items() if ref.kind == MACHINE_CONFIG)
@@ -110,7 +114,8 @@ def infra_cluster(
 
 def tenant_cluster(source: Source, *, namespace: str, credential: Credential, link: TenantLink) -> TenantCluster:
     """Build a snapshot of a tenant from the listed objects in `source`. Its OVN-Kubernetes runs in `namespace`."""
-    nodes, pods = source[Ref(NODE, None, "")], source[Ref(POD, namespace, scope.HOST_OVNKUBE_SELECTOR)]
+    nodes = source[Ref(NODE, None, "")]
+    pods = source[Ref(POD, namespace, scope.HOST_OVNKUBE_SELECTOR)]
     return TenantCluster(
         credential=credential,
         link=link,

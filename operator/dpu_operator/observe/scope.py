@@ -47,14 +47,14 @@ WRITTEN_KINDS = (CONFIG_MAP, SECRET, SERVICE_ACCOUNT, ROLE_BINDING, DAEMON_SET)
 """The namespaced kinds that the operator writes. All their objects are watched, to detect name conflicts."""
 MIRROR_KINDS = (DIGEST_MIRRORS, TAG_MIRRORS, CONTENT_SOURCES)
 
-
 OPERAND_SELECTOR = "app=ovnkube-node"
 """The pods of our DaemonSet in a resource's namespace (manifests/ovnkube-node-*.yaml)."""
 
 
 def operand_pod(pod: Obj) -> Obj:
     """Reduce one of our pods to its node, its revision, and its own and its containers' status."""
-    meta, status = pod["metadata"], map_at(pod, "status")
+    meta = pod["metadata"]
+    status = map_at(pod, "status")
     kept = (
         "name",
         "namespace",
@@ -110,7 +110,8 @@ GATE_SELECTOR = f"app={GATE}"
 
 def host_pod(pod: Obj) -> Obj:
     """Reduce a pod on a tenant's host to what a drain needs: its owner, its state, and its need for the DPU."""
-    meta, spec = pod["metadata"], map_at(pod, "spec")
+    meta = pod["metadata"]
+    spec = map_at(pod, "spec")
     kept = ("name", "namespace", "uid", "ownerReferences", "creationTimestamp", "resourceVersion", *_DELETION)
     annotations = {k: v for k, v in map_at(meta, "annotations").items() if k in (MIRROR_ANNOTATION, BY_DPU)}
     requests = [map_at(each, "resources", "requests") for each in list_at(spec, "containers")]
@@ -154,7 +155,8 @@ HOST_OVNKUBE_SELECTOR = f"app={HOST_OVNKUBE}"
 
 def host_ovnkube_pod(pod: Obj) -> Obj:
     """Reduce the tenant's ovnkube pod on a host to its readiness, and to the containers that are not ready."""
-    meta, containers = pod["metadata"], list_at(pod, "status", "containerStatuses")
+    meta = pod["metadata"]
+    containers = list_at(pod, "status", "containerStatuses")
     return {
         "metadata": {k: meta[k] for k in ("name", "namespace", "creationTimestamp", "resourceVersion") if k in meta},
         "spec": {"nodeName": text_at(pod, "spec", "nodeName")},
@@ -178,7 +180,8 @@ _DPU_ANNOTATIONS = ("dpu.openshift.io/", "machineconfiguration.openshift.io/")
 
 def infra_node(node: Obj) -> Obj:
     """Reduce an infra Node: drop its images, the annotations of other controllers, and the kubelet's heartbeat."""
-    meta, status = node["metadata"], map_at(node, "status")
+    meta = node["metadata"]
+    status = map_at(node, "status")
     annotations = {k: v for k, v in map_at(meta, "annotations").items() if k.startswith(_DPU_ANNOTATIONS)}
     return {
         "apiVersion": "v1",
@@ -228,7 +231,8 @@ def namespace(obj: Obj) -> Obj:
 
 def disruption_policy(obj: Obj) -> Obj:
     """Reduce the MachineConfiguration to its node disruption policy."""
-    meta, status = obj["metadata"], map_at(obj, "status")
+    meta = obj["metadata"]
+    status = map_at(obj, "status")
     return {
         "metadata": {k: meta[k] for k in ("name", "resourceVersion") if k in meta},
         "status": {"nodeDisruptionPolicyStatus": map_at(status, "nodeDisruptionPolicyStatus")},

@@ -56,7 +56,8 @@ from dpu_shared.errors import UserError
 
 OPERATOR = "dpu-network-operator"
 """The operator's default namespace, and the name of its ServiceAccount."""
-CONFIGS, _NODES = Ref(OVN_KUBE_CONFIG, None, ""), Ref(NODE, None, "")
+CONFIGS = Ref(OVN_KUBE_CONFIG, None, "")
+_NODES = Ref(NODE, None, "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +158,8 @@ async def installed(cluster: Cluster, config: Obj) -> Installed:
     lease = await seen(cluster, PLACE)
     process = holder(lease.object, cluster.now())
     namespace = process.namespace if process and process.namespace else OPERATOR
-    user, space = f"system:serviceaccount:{namespace}:{OPERATOR}", config["metadata"]["namespace"]
+    user = f"system:serviceaccount:{namespace}:{OPERATOR}"
+    space = config["metadata"]["namespace"]
     may_not_read = await _denied_resources(cluster, user, "list", *(Ref(kind, space, "") for kind in WRITTEN_KINDS))
     may_not_pull = await _denied_resources(cluster, user, "get", PULL_SECRET)
     return Installed(
@@ -226,10 +228,13 @@ async def tenant_cluster(
         at_once: how many requests to send at a time. Each needs its own connection.
 
     """
-    nodes, cards = Ref(NODE, None, ""), Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
+    nodes = Ref(NODE, None, "")
+    cards = Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
     requested = [*(key.ref(namespace) for key in keys), nodes, *([cards] if card_macs else [])]
-    source, credential = await _list_all(cluster, *requested, at_once=at_once), Credential(seen=Visibility.PRESENT)
-    source[nodes], source[cards] = source[nodes].reduced(tenant_node), source[cards].reduced(card_state)
+    source = await _list_all(cluster, *requested, at_once=at_once)
+    credential = Credential(seen=Visibility.PRESENT)
+    source[nodes] = source[nodes].reduced(tenant_node)
+    source[cards] = source[cards].reduced(card_state)
     return clusters.tenant_cluster(source, namespace=namespace, credential=credential, link=TenantLink(LinkState.UP))
 
 

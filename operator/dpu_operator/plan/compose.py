@@ -68,7 +68,8 @@ def with_layout(
     The snapshots may omit healthy, unchanged DPUs. `tree` has the files for the MachineConfig.
     """
     members = pool_state.members(infra.pool.object, infra.nodes)
-    detection, mapped = layout.detection, layout.mapping.tenant_nodes
+    detection = layout.detection
+    mapped = layout.mapping.tenant_nodes
     stuck = stuck_pods.stuck_dpus(infra, tenant, mapped)
     waits = waiting.waits(
         infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology, stuck=stuck
@@ -87,11 +88,13 @@ def with_layout(
     rebooted = reboots.evaluate(
         infra, tenant, members=members, mapped=mapped, config_hash=host.config_hash(), release=detection.version
     )
-    delivery, delivery_problem = None, None
+    delivery = None
+    delivery_problem = None
     if not machine_config_applied.refusal(infra):
         delivery, delivery_problem = by_kind.build(infra, tree=tree, host=host, detection=detection)
     if (hold := layout.features.hold) and _reboots_serving_dpus(infra, delivery):
-        delivery, delivery_problem = None, hold
+        delivery = None
+        delivery_problem = hold
     desired = {ref_of(obj): obj for obj in (*wanted.objects, *host_drains.gates(infra, members))}
     if delivery is not None:
         desired[ref_of(delivery)] = delivery

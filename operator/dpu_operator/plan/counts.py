@@ -40,10 +40,12 @@ Problems that are harmless to traffic keep their own reason, and come last.
 
 def count(situation: Situation, records: Evaluated[Health], taints: Taints | None) -> Counts:
     """Return all counts of one resource."""
-    infra, members = situation.infra, situation.members
+    infra = situation.infra
+    members = situation.members
     agents = Counter(str(fact.reason) for record in records if (fact := record.fact(Subject.AGENT)))
     agents += Counter({str(Reason.READY): infra.at_rest.total})
-    reports, hosts = map(report_on, members), taints.hosts if taints else ()
+    reports = map(report_on, members)
+    hosts = taints.hosts if taints else ()
     return Counts(
         total=pool_state.size(infra),
         mapped=len(situation.mapping.entries),

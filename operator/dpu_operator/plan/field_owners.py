@@ -55,7 +55,8 @@ def release(live: Obj, stated: Obj | None = None) -> Obj:
         stated: the resource in the command's file. If given, the patch also removes the fields that no file has.
 
     """
-    entries, removed = _entries(live, ours=False), leftovers(live, stated) if stated else {}
+    entries = _entries(live, ours=False)
+    removed = leftovers(live, stated) if stated else {}
     if applier(live):
         left = sorted(_left_in_spec(live) - removed.keys())
         annotations = {STATED: None, LEFT_OVER: json.dumps(left) if left else None}
@@ -116,7 +117,8 @@ def notes(live: Obj) -> Iterator[Condition]:
 
 def kept_by_others(live: Obj, stated: Obj) -> Iterator[tuple[str, str]]:
     """Yield each field of `spec.hosts` that applying a file would not remove, with the manager that has set it."""
-    wanted, tool = _stated(stated), applier(live)
+    wanted = _stated(stated)
+    tool = applier(live)
     for entry in _entries(live, ours=False):
         for path in sorted(_owned(entry) - wanted) if entry.get("manager") != tool else ():
             if path[:2] == ("spec", "hosts") and len(path) > 2:

@@ -29,10 +29,12 @@ def missed_copies(
     copied = live(copy_ref(TenantKey.ROOT_CA, space))
     if authority is None or map_at(authority, "data") != map_at(copied, "data"):
         return ()
-    steps, owner = [], full_name(config)
+    steps = []
+    owner = full_name(config)
     for key in COPIED:
         ref = copy_ref(key, space)
-        obj, existing = source(key), live(ref)
+        obj = source(key)
+        existing = live(ref)
         if obj is None or existing is None or malformed(key, obj) or not is_ours(existing, owner):
             continue
         step = copy_step(key, obj, ref, config, uid=text_at(existing, "metadata", "uid"))

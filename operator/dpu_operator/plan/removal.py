@@ -118,7 +118,8 @@ def _machine_config_deleted(infra: InfraCluster) -> tuple[Step, ...]:
 def _copies_renewed(infra: InfraCluster, tenant: TenantCluster, keys: Iterable[TenantKey]) -> Iterable[Step]:
     for key in keys:
         ref = copy_ref(key, infra.namespace)
-        live, source = infra.live.get(ref), tenant.object(key)
+        live = infra.live.get(ref)
+        source = tenant.object(key)
         if live is None or source is None or copy_problem(key, tenant) or not is_ours(live, infra.owner):
             continue
         step = copy_step(key, source, ref, infra.config, uid=text_at(live, "metadata", "uid"))

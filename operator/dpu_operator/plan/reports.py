@@ -23,7 +23,8 @@ def report_on(node: Obj | None) -> NodeReport | None:
     """Return the agent's report, even if it is from an earlier boot or configuration, or None."""
     if node is None:
         return None
-    name, annotations = name_of(node), map_at(node, "metadata", "annotations")
+    name = name_of(node)
+    annotations = map_at(node, "metadata", "annotations")
     known = _cache.get(name)
     if known is None or known[0] != annotations:
         if len(_cache) >= _CACHE_LIMIT:

@@ -120,7 +120,8 @@ class RegistryClient:
         """Yield an HTTP 200 response, after authenticating if required. Requests to one registry are serialized."""
         url = _url(reference, path)
         plain = url.with_scheme("http")
-        authority, insecure = self._authority(reference.host), self._sources.mirrors.is_insecure(reference)
+        authority = self._authority(reference.host)
+        insecure = self._sources.mirrors.is_insecure(reference)
         key = (reference.host, reference.repository)
         async with self._transport.lock(reference.host):
             for attempt in (1, 2):
@@ -175,7 +176,9 @@ class RegistryClient:
             "scope": chosen.parameters.get("scope") or f"repository:{reference.repository}:pull",
             **({"service": service} if (service := chosen.parameters.get("service")) else {}),
         }
-        headers, method, form = {"Accept": "application/json"}, "GET", None
+        headers = {"Accept": "application/json"}
+        method = "GET"
+        form = None
         if login and login.identity_token:
             method = "POST"
             form = {

@@ -29,7 +29,8 @@ COMPONENT_LIMIT = 2_000
 NAME_LIMIT = 256
 """Maximum length of the name of a release or a component."""
 
-_GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
+_GZIP = b"\x1f\x8b"
+_ZSTD = b"\x28\xb5\x2f\xfd"
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +91,9 @@ def parse(content: bytes) -> Release:
         found = {tag["name"]: tag["from"]["name"] for tag in tags if tag["from"]["kind"] == "DockerImage"}
         kind = tree["kind"]
     except (ValueError, KeyError, TypeError, RecursionError):
-        found, version, kind = {}, "", ""
+        found = {}
+        version = ""
+        kind = ""
     if len(found) > COMPONENT_LIMIT:
         raise RegistryError(f"its image-references has more than {COMPONENT_LIMIT} components")
     if not all(isinstance(name, str) and len(name) <= NAME_LIMIT for name in (version, *found)):

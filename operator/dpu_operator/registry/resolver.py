@@ -168,7 +168,8 @@ class Resolver:
             # Keep the last good result if a refresh fails. It is refreshed when it next expires and is needed.
             entry.at = time.monotonic()
             return True
-        entry.at, entry.lookup = time.monotonic(), after
+        entry.at = time.monotonic()
+        entry.lookup = after
         if after != before:
             if after.problem:
                 logger.warning("%s can't be looked up. %s", entry.wanted.reference, after.problem)

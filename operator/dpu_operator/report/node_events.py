@@ -117,6 +117,7 @@ class NodeNotes:
     async def cancel(self) -> None:
         """Abandon the Events that are waiting. They are posted if they are offered again."""
         self._waiting.clear()
-        self._true, self._times = frozenset(), {}
+        self._true = frozenset()
+        self._times = {}
         await cancel_and_wait(self._task)
         self._task = None  # a task that is cancelled before it starts does not run its `finally`

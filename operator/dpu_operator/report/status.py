@@ -17,7 +17,8 @@ def build_status(plan: TenantPlan, *, before: Obj, generation: int, now: dt.date
     conditions = [
         _condition(c, known.get(c.type), generation, now) for c in (*plan.conditions, *standard(plan.conditions))
     ]
-    counts, hosts = plan.counts, plan.hosts.status if plan.hosts else None
+    counts = plan.counts
+    hosts = plan.hosts.status if plan.hosts else None
     return {
         "observedGeneration": generation,
         "state": state(plan.conditions, counts, hosts),
@@ -81,7 +82,8 @@ _RELATED_KINDS = ("DaemonSet", "MachineConfig")
 
 
 def _related(obj: Obj) -> Obj:
-    kind, meta = kind_of(obj), obj["metadata"]
+    kind = kind_of(obj)
+    meta = obj["metadata"]
     where = {"namespace": meta["namespace"]} if kind.namespaced else {}
     return {"group": kind.group, "resource": kind.plural, **where, "name": meta["name"]}
 

@@ -37,7 +37,8 @@ class StatusWriter:
         """Write the status if it has changed. `config` is the resource as it was when the plan was made."""
         self.record.plan = plan
         self._on_report()
-        now, meta = self._clock(), config["metadata"]
+        now = self._clock()
+        meta = config["metadata"]
         before = self._newest(config).get("status") or {}
         after = status.build_status(plan, before=before, generation=meta.get("generation", 0), now=now)
         if only_conditions:

@@ -62,7 +62,8 @@ def dry_run(*, samples: int) -> tuple[Raw, Raw]:
                     assert not any(each["what"] == "ovsdb" for each in seen["unseen"]), seen["unseen"]
                 if number >= 2:  # the first runs only warm the caches
                     times[side].append(took)
-    own, other = percentile(times["agent"], 50), percentile(times["floor"], 50)
+    own = percentile(times["agent"], 50)
+    other = percentile(times["floor"], 50)
     figures = {"dry_run_ms": round(own * 1000), "dry_run_ratio": ratio(own, other)}
     return figures, {side: summary(each) for side, each in times.items()}
 
@@ -82,7 +83,8 @@ def rest(*, seconds: float) -> tuple[Raw, Raw]:
             eventually(lambda: b"dpu_agent_state" in _get(port, "/metrics"), "the agent to respond", timeout=60)
             say(f"agent at rest: settling for {SETTLE:g} s, then {seconds:g} s")
             time.sleep(SETTLE)
-            before, began = process.cpu_seconds(agent.pid), time.monotonic()
+            before = process.cpu_seconds(agent.pid)
+            began = time.monotonic()
             time.sleep(seconds)
             cpu = (process.cpu_seconds(agent.pid) - before) / (time.monotonic() - began) * 100
             figures = {"rest_rss_mib": process.resident_mib(agent.pid), "rest_cpu_percent": round(cpu, 3)}

@@ -19,8 +19,12 @@ from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
 
 FLOODED = "bench-flood"
 """A second OVN-Kubernetes namespace in the tenant cluster, so that the flood affects only one OVNKubeConfig."""
-UNREACHABLE, REFUSED, BUSY = 101, 102, 103
-"""The numbers of the failing tenants: one unresponsive, one with a bad credential, one flooded with changes."""
+
+# The numbers of the failing tenants: one unresponsive, one with a bad credential, one flooded with changes.
+UNREACHABLE = 101
+REFUSED = 102
+BUSY = 103
+
 DAEMON_SETS = ("ovnkube-node", "ovnkube-node-dpu-host")
 
 Raw = dict[str, Any]
@@ -134,7 +138,8 @@ class Flood:
 @contextmanager
 def _flood(environment: Environment) -> Iterator[Flood]:
     user = ("dpu-bench", ("system:masters",))
-    tenant, infra = environment.tenant.access(*user, direct=True), environment.infra.access(*user, direct=True)
+    tenant = environment.tenant.access(*user, direct=True)
+    infra = environment.infra.access(*user, direct=True)
     with Side("flood", tenant=tenant, infra=infra, source_namespace=FLOODED, copy_namespace=f"tenant-{BUSY}") as side:
         flood = Flood(side)
         try:

@@ -47,7 +47,8 @@ def first_apply(environment: Environment, writer: Floor, *, samples: int) -> tup
         bare.append(sum(sequence))
         reconciles.append({**reconcile, "floor_ms": [ms(each) for each in sequence]})
         say(f"first: {iteration} of {samples}: {ms(took)} ms, {len(writes)} direct writes {ms(bare[-1])} ms")
-    median, floor = percentile(operator, 50), percentile(bare, 50)
+    median = percentile(operator, 50)
+    floor = percentile(bare, 50)
     middle = reconciles[operator.index(median)]
     raw = {
         "samples": len(operator),

@@ -106,11 +106,13 @@ def _restart(environment: Environment, dpus: Fleet) -> Raw:
     infra cluster is open.
     """
     environment.stage.process.terminate()
-    note, reporting = str(time.time_ns()), [f"{space}-dpu-00" for space in dpus.spaces]
+    note = str(time.time_ns())
+    reporting = [f"{space}-dpu-00" for space in dpus.spaces]
     environment.tenant.admin.patch("v1/ConfigMap", COPY, {"data": {"note": note}}, OVN_NAMESPACE)
     write_reports(environment, dpus, reporting, State.DEGRADED)
     trail, user = environment.trails()["infra"]
-    began, since = time.monotonic(), time.time()
+    began = time.monotonic()
+    since = time.time()
     environment.stage.process.start()
 
     def copied() -> bool:
@@ -138,7 +140,9 @@ def _rest(environment: Environment, seconds: float) -> Raw:
     trails = environment.trails()
     for trail, _ in trails.values():
         trail.read()
-    before, began, since = process.cpu_seconds(environment.pid), time.monotonic(), time.time()
+    before = process.cpu_seconds(environment.pid)
+    began = time.monotonic()
+    since = time.time()
     wait(seconds, "fleet: idle", environment)
     took = time.monotonic() - began
     requests = {

@@ -11,7 +11,9 @@ import sys
 import time
 from typing import Any
 
-PORT, OTHER, BRIDGE = "c1pf0hpf", "c1pf1hpf", "br-ex"
+PORT = "c1pf0hpf"
+OTHER = "c1pf1hpf"
+BRIDGE = "br-ex"
 LIMIT = 60.0
 
 
@@ -43,7 +45,8 @@ class Monitor:
     def _take(self, tables: dict[str, Any]) -> None:
         for uuid, row in tables.get("Interface", {}).items():
             if "new" in row:
-                name, ofport = row["new"]["name"], row["new"]["ofport"]
+                name = row["new"]["name"]
+                ofport = row["new"]["ofport"]
                 self._names[uuid] = name
                 (self.open.add if isinstance(ofport, int) and ofport > 0 else self.open.discard)(name)
             else:
@@ -64,7 +67,8 @@ class Monitor:
 
 
 def main() -> None:
-    monitor, count = Monitor(), int(sys.argv[1])
+    monitor = Monitor()
+    count = int(sys.argv[1])
     times: dict[str, list[float]] = {"agent": [], "bare": []}
     monitor.until(PORT, there=True)
     for _ in range(count):

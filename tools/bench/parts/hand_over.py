@@ -117,7 +117,8 @@ def _copy_times(side: Side, is_over: Callable[[], bool]) -> Raw:
 def _requests_at_rest(environment: Environment, seconds: float) -> int:
     """Count the operator's requests to both clusters, except for the renewals of its Lease and watches."""
     time.sleep(SETTLE)
-    trails, since = environment.trails(), time.time()
+    trails = environment.trails()
+    since = time.time()
     time.sleep(seconds)
     found = (each for log, user in trails.values() for each in requests_in_window(log.read(), user, since, time.time()))
     return sum(each.verb != "watch" and each.resource != "leases" for each in found)
@@ -134,7 +135,8 @@ def _measure(size: int, reboot_seconds: float) -> Raw:
         try:
             _prepare(environment, size, reboot_seconds)
             say(f"hand-over: {size} hosts are prepared")
-            trails, since = environment.trails(), time.time()
+            trails = environment.trails()
+            since = time.time()
             _hosts(environment, "hand-over", "--all", "--no-verify", f"--max-unavailable={AT_A_TIME}", "--timeout=10m")
             until = time.time()
         finally:
@@ -154,7 +156,8 @@ def _add_dpus_and_hosts(environment: Environment, size: int) -> list[str]:
     """Grow the first tenant to `size` configured DPUs, whose hosts are ordinary workers. Return the DPUs."""
     infra = environment.admin
     environment.ensure_tenant()
-    hosts, dpus = machines.add(environment.lab, size), [f"dpu-{index}" for index in range(size)]
+    hosts = machines.add(environment.lab, size)
+    dpus = [f"dpu-{index}" for index in range(size)]
     for node in infra.list("v1/Node"):
         report = fleet.agent_report(node["status"]["nodeInfo"]["bootID"])
         infra.patch("v1/Node", name_of(node), {"metadata": {"annotations": report}})

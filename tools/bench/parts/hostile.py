@@ -33,7 +33,8 @@ def hostile(environment: Environment, *, samples: int) -> tuple[Raw, Raw]:
     time.sleep(SETTLE)
     environment.close_idle_connections()
     at_rest = process.resident_mib(environment.pid)
-    culprit, port = spaces[-1], free_port()
+    culprit = spaces[-1]
+    port = free_port()
     honest = environment.lab.credentials.kubeconfig(server=environment.tenant.direct_url)
     undisturbed: list[float] = []
     disturbed: list[float] = []

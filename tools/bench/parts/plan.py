@@ -67,7 +67,8 @@ def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> 
 
 def _partial_timer(dpus: int, annotations: dict[str, str]) -> Callable[[], float]:
     """Return a function that times the replan after one DPU receives these annotations."""
-    ((infra, tenant),), tree = worlds(dpus, 1), load_tree({})
+    ((infra, tenant),) = worlds(dpus, 1)
+    tree = load_tree({})
     _, basis = full_plan(infra, tenant, tree=tree)
     *others, before = infra.nodes
     after = before | {"metadata": before["metadata"] | {"annotations": before["metadata"]["annotations"] | annotations}}
@@ -85,7 +86,8 @@ def _partial_timer(dpus: int, annotations: dict[str, str]) -> Callable[[], float
 
 def _mib(dpus: int, tenants: int) -> float:
     """Return the peak MiB allocated while planning all tenants. Plans and their bases are kept, as in the operator."""
-    made, tree = worlds(dpus, tenants), load_tree({})
+    made = worlds(dpus, tenants)
+    tree = load_tree({})
     tracemalloc.start()
     try:
         _kept = [full_plan(infra, tenant, tree=tree) for infra, tenant in made]
@@ -99,7 +101,8 @@ def _full_timer(dpus: int, tenants: int, *, rounds: int = 1) -> Callable[[], flo
 
     Use `rounds` to make short samples as long, and so as exposed to noise, as the others.
     """
-    made, tree = worlds(dpus, tenants), load_tree({})
+    made = worlds(dpus, tenants)
+    tree = load_tree({})
 
     def timer() -> float:
         began = time.process_time()

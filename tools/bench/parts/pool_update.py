@@ -28,7 +28,8 @@ def measure(environment: Environment, dpus: Fleet) -> Raw:
     updated = [dpu for dpu in dpus.dpus if dpu.startswith(f"{space}-")]
     _fill(environment, [f"{dpu}-host" for dpu in updated])
     trails = environment.trails()
-    before, since = process.cpu_seconds(environment.pid), time.time()
+    before = process.cpu_seconds(environment.pid)
+    since = time.time()
     environment.admin.create(_machine_config(space, str(time.time_ns())))
     _follow(environment, dpus, space, updated)
     until = time.time()
@@ -49,11 +50,14 @@ def measure(environment: Environment, dpus: Fleet) -> Raw:
 
 def _follow(environment: Environment, dpus: Fleet, space: str, updated: list[str]) -> None:
     """Wait until every DPU has rebooted and serves its host again. Fail if a DPU reboots before its host is drained."""
-    selector, last, left = f"bench.invalid/tenant={space}", time.monotonic(), set(updated)
+    selector = f"bench.invalid/tenant={space}"
+    last = time.monotonic()
+    left = set(updated)
     down: set[str] = set()
     while left:
         for node in environment.admin.list("v1/Node", labels=selector):
-            dpu, boot = name_of(node), node["status"]["nodeInfo"]["bootID"]
+            dpu = name_of(node)
+            boot = node["status"]["nodeInfo"]["bootID"]
             if boot != dpus.boots.get(dpu, f"boot-{dpu}"):
                 if environment.tenant.admin.list("v1/Pod", SHOP, fields=f"spec.nodeName={dpu}-host"):
                     raise RuntimeError(f"{dpu} rebooted while its host was in use.")
@@ -62,7 +66,8 @@ def _follow(environment: Environment, dpus: Fleet, space: str, updated: list[str
                 down.add(dpu)
         back = {dpu for dpu in down & left if not _held(environment, f"{dpu}-host")}
         if back:
-            left, last = left - back, time.monotonic()
+            left = left - back
+            last = time.monotonic()
         if time.monotonic() - last > TIMEOUT:
             condition = environment.stage.conditions(space)["HostDrainProceeds"]
             raise TimeoutError(f"{sorted(left)[:3]} have not come back. {condition} {environment.log_tail()}")

@@ -66,7 +66,8 @@ def tenants(environment: Environment, *, seconds: float) -> tuple[Raw, Raw]:
     environment.ensure_tenant()
     wait(SETTLE, "tenants: settling with one tenant", environment)
     pid = environment.pid
-    before, began = process.cpu_seconds(pid), time.monotonic()
+    before = process.cpu_seconds(pid)
+    began = time.monotonic()
     wait(seconds, "tenants: idle with one tenant", environment)
     cpu = (process.cpu_seconds(pid) - before) / (time.monotonic() - began) * 100
     one = process.resident_mib(pid)
@@ -77,7 +78,8 @@ def tenants(environment: Environment, *, seconds: float) -> tuple[Raw, Raw]:
     for space in spaces:
         environment.wait_served(space, timeout=180)
     wait(SETTLE, f"tenants: settling with {TENANTS} tenants", environment)
-    before, began = process.cpu_seconds(pid), time.monotonic()
+    before = process.cpu_seconds(pid)
+    began = time.monotonic()
     wait(seconds, f"tenants: idle with {TENANTS} tenants", environment)
     busy = (process.cpu_seconds(pid) - before) / (time.monotonic() - began) * 100
     raw |= {

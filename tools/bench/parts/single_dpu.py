@@ -54,7 +54,8 @@ def write_reports(environment: Environment, dpus: Fleet, reporting: list[str], s
 
 def _report(environment: Environment, dpus: Fleet, dpu: str) -> list[float]:
     """Time how long the status takes to reflect an agent report, first Degraded and then Ready."""
-    space, took = dpu.partition("-dpu-")[0], []
+    space = dpu.partition("-dpu-")[0]
+    took = []
     for state, wanted in ((State.DEGRADED, "False"), (State.READY, "True")):
         trails = environment.trails()
         write_reports(environment, dpus, [dpu], state)
@@ -74,7 +75,8 @@ def hosts_configured(environment: Environment, space: str) -> str:
 
 def _cordon(environment: Environment, dpu: str) -> float:
     """Cordon a DPU as the machine-config-operator does before a drain, and time until its host is cordoned."""
-    host, kind = f"{dpu}-host", "v1/Node"
+    host = f"{dpu}-host"
+    kind = "v1/Node"
 
     def cordoned() -> bool:
         return bool(environment.tenant.admin.get(kind, host)["spec"].get("unschedulable"))

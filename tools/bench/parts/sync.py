@@ -34,7 +34,8 @@ def sync(operator: Side, floor: Side, *, samples: int, rng: random.Random) -> tu
     lost: dict[str, int] = {side.name: 0 for side in sides}
     for side in sides:
         side.wake()
-    warm_up, load = 10, process.machine_ticks()
+    warm_up = 10
+    load = process.machine_ticks()
     for iteration in range(samples + warm_up):
         # Randomize the order too: the first of a pair pays for waking an idle CPU.
         for side in rng.sample(sides, 2):
@@ -121,7 +122,8 @@ class Burst:
         self._written = 0
         self._arrived = True
         side.wake()
-        self._began, self._cpu = time.monotonic(), process.cpu_seconds(pid)
+        self._began = time.monotonic()
+        self._cpu = process.cpu_seconds(pid)
 
     def change(self, iteration: int) -> None:
         """Change the next object."""
@@ -152,7 +154,8 @@ class Burst:
 
 def _drive(bursts: Sequence[Burst], *, seconds: float) -> None:
     """Send changes at a fixed rate for `seconds`, catching up after any delay."""
-    began, share = time.monotonic(), 1 / RATE / len(bursts)
+    began = time.monotonic()
+    share = 1 / RATE / len(bursts)
     for iteration in range(int(seconds * RATE)):
         for place, each in enumerate(bursts):
             wait = began + iteration / RATE + place * share - time.monotonic()

@@ -84,7 +84,8 @@ class Client:
         self.timeout = timeout
         self.field_manager = field_manager
         url = urllib.parse.urlsplit(access.server)
-        self._host, self._port = url.hostname or "127.0.0.1", url.port or 443
+        self._host = url.hostname or "127.0.0.1"
+        self._port = url.port or 443
         self._tls = tls_context(access)
         self._local = threading.local()
         self._open: set[http.client.HTTPSConnection] = set()

@@ -21,8 +21,9 @@ from tools.programs.errors import LabError
 from tools.programs.ports import free_port
 from tools.programs.waiting import eventually
 
-_SERVICES, _API_SERVICE = "10.96.0.0/16", "10.96.0.1"
-"""The Services' addresses, and that of the Service `kubernetes`."""
+_SERVICES = "10.96.0.0/16"
+_API_SERVICE = "10.96.0.1"
+"""The address of the Service `kubernetes`."""
 ADMISSION_PLUGINS = (
     "NodeRestriction",
     "OwnerReferencesPermissionEnforcement",
@@ -146,7 +147,8 @@ class ControlPlane:
     def start_etcd(self) -> None:
         """Start etcd; do not wait."""
         self._write_files()
-        url, peer = f"http://127.0.0.1:{self.ports.etcd}", f"http://127.0.0.1:{self.ports.etcd_peer}"
+        url = f"http://127.0.0.1:{self.ports.etcd}"
+        peer = f"http://127.0.0.1:{self.ports.etcd_peer}"
         program = binaries.path("etcd")
         experimental = "experimental-" if binaries.version("etcd", program) < (3, 6) else ""
         # Disable fsync: the data is disposable, and the disk would be the bottleneck.

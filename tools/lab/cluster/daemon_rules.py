@@ -34,7 +34,8 @@ def update(masks: AbstractSet[str], old: Object | None, new: Object | None) -> f
         UpdateError: a unit that is to be enabled stays masked.
 
     """
-    masked, units = set(masks), units_by_name(new)
+    masked = set(masks)
+    units = units_by_name(new)
     # `writeUnit` in pkg/daemon/file_writers.go: a unit with neither `mask` nor contents keeps whatever is on disk.
     for name, unit in units.items():
         if unit.get("mask"):

@@ -20,7 +20,8 @@ class Access:
     @classmethod
     def read(cls, config: dict[str, Any]) -> "Access":
         """Parse a kubeconfig written by the `kubeconfig` method."""
-        cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
+        cluster = config["clusters"][0]["cluster"]
+        user = config["users"][0]["user"]
         pair = None
         if "client-certificate-data" in user:
             pair = Pair(_plain(user["client-certificate-data"]), _plain(user["client-key-data"]))

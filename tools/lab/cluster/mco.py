@@ -218,7 +218,8 @@ class MachineConfigOperator:
     def _step(self, item: Object, target: str | None, pool: str, settings: Settings) -> Object:
         """Take the daemon's next step on one node."""
         notes = annotations_of(item)
-        current, desired = notes.get(rules.CURRENT), notes.get(rules.DESIRED)
+        current = notes.get(rules.CURRENT)
+        desired = notes.get(rules.DESIRED)
         message = dict(settings.degrade).get(name_of(item))
         if message is not None:
             wanted = {rules.STATE: "Degraded", rules.REASON: message}
@@ -232,8 +233,11 @@ class MachineConfigOperator:
 
     def _update(self, item: Object, pool: str, settings: Settings) -> Object:
         """Take the next step of an update on a node that is drained, or whose drain has not been requested yet."""
-        notes, configs = annotations_of(item), self._configs.items()
-        current, desired, state = notes[rules.CURRENT], notes[rules.DESIRED], notes.get(rules.STATE)
+        notes = annotations_of(item)
+        configs = self._configs.items()
+        current = notes[rules.CURRENT]
+        desired = notes[rules.DESIRED]
+        state = notes.get(rules.STATE)
         try:
             masks = daemon_rules.update(daemon_rules.masks_of(item), configs.get(current), configs.get(desired))
         except daemon_rules.UpdateError as error:
@@ -262,7 +266,8 @@ class MachineConfigOperator:
 
     def _drained(self, item: Object, settings: Settings) -> Object:
         """Try to drain a node if the next attempt is due."""
-        name, notes = name_of(item), annotations_of(item)
+        name = name_of(item)
+        notes = annotations_of(item)
         began = self._draining.setdefault(name, time.monotonic())
         if self._passed((name, "drain"), 0) and self._drain(item, settings.drain_again):
             del self._draining[name]

@@ -16,13 +16,16 @@ from tools.lab.cluster.client import Object, annotations_of, name_of
 
 PREFIX = "machineconfiguration.openshift.io"
 CURRENT, DESIRED, STATE, REASON = (f"{PREFIX}/{name}" for name in ("currentConfig", "desiredConfig", "state", "reason"))
-DRAIN, DRAINED = f"{PREFIX}/desiredDrain", f"{PREFIX}/lastAppliedDrain"
-CURRENT_IMAGE, DESIRED_IMAGE = f"{PREFIX}/currentImage", f"{PREFIX}/desiredImage"
+DRAIN = f"{PREFIX}/desiredDrain"
+DRAINED = f"{PREFIX}/lastAppliedDrain"
+CURRENT_IMAGE = f"{PREFIX}/currentImage"
+DESIRED_IMAGE = f"{PREFIX}/desiredImage"
 ROLE = f"{PREFIX}/role"
 REAL = "dpu-lab.invalid/real-machine"
 """Node annotation: a real machine backs this node, so its updates are not simulated."""
 IGNITION = "3.5.0"
-KUBELET_CONF, KUBELET_DEFAULTS = "/etc/kubernetes/kubelet.conf", {"maxPods": 250}
+KUBELET_CONF = "/etc/kubernetes/kubelet.conf"
+KUBELET_DEFAULTS = {"maxPods": 250}
 ACCEPTED = ("2.2.", "3.0.", "3.1.", "3.2.", "3.3.", "3.4.", "3.5.")
 UNITS = (
     ".service", ".socket", ".device", ".mount", ".automount", ".swap", ".target", ".path", ".timer", ".snapshot",
@@ -40,7 +43,8 @@ def selects(selector: Mapping[str, Any] | None, labels: Mapping[str, str]) -> bo
 
 
 def _expression(rule: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
-    key, values = rule["key"], rule.get("values") or []
+    key = rule["key"]
+    values = rule.get("values") or []
     match rule["operator"]:
         case "In":
             return labels.get(key) in values
@@ -99,7 +103,8 @@ def generated_at_start(pools: Sequence[Object], kubelet_configs: Sequence[Object
     does not watch pools, so until then a new custom pool has only the workers' files.
     """
     for pool in pools:
-        name, labels = name_of(pool), pool["metadata"].get("labels") or {}
+        name = name_of(pool)
+        labels = pool["metadata"].get("labels") or {}
         selecting = [each for each in kubelet_configs if selects(each["spec"].get("machineConfigPoolSelector"), labels)]
         files = {f"98-{name}-generated-kubelet": KUBELET_DEFAULTS}
         for number, each in enumerate(selecting):
@@ -281,7 +286,8 @@ def status(pool: Object, nodes: Sequence[Object], render_error: str | None) -> O
 def _conditions(
     pool: Object, degraded: Sequence[Object], render_error: str | None, *, everywhere: bool
 ) -> list[Object]:
-    target, paused = target_config(pool), bool(pool["spec"].get("paused"))
+    target = target_config(pool)
+    paused = bool(pool["spec"].get("paused"))
     updating = f"All nodes are updating to {target}"
     if paused:
         updating = f"Pool is paused; will not update to {target}"

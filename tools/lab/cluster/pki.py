@@ -32,7 +32,8 @@ class Pair:
     def write(self, folder: Path, name: str) -> tuple[Path, Path]:
         """Write NAME.crt and NAME.key (0600) into a folder."""
         folder.mkdir(parents=True, exist_ok=True)
-        cert, key = folder / f"{name}.crt", folder / f"{name}.key"
+        cert = folder / f"{name}.crt"
+        key = folder / f"{name}.key"
         cert.write_text(self.cert)
         key.touch(mode=0o600)
         key.write_text(self.key)

@@ -76,7 +76,8 @@ class ProxyServer:
         """Change the mode, with immediate effect on existing connections."""
         if mode not in MODES:
             raise ValueError(f"{mode} is not one of {', '.join(MODES)}")
-        self.mode, self.delay_ms = mode, delay_ms if mode == "slow" else 0
+        self.mode = mode
+        self.delay_ms = delay_ms if mode == "slow" else 0
         if mode == "cut":
             await self.shut()
             return

@@ -79,7 +79,8 @@ class WriteGate:
     # -- run in the event loop ----------------------------------------------------------------------------------
 
     async def _set(self, count: int | None) -> None:
-        self._allowed, self._admitted = count, 0
+        self._allowed = count
+        self._admitted = 0
         self.writes.clear()
         self.reached.clear()
         self.holding.clear()

@@ -11,8 +11,10 @@ from tools.lab.cluster.informer import CONNECTION_ERRORS
 from tools.lab.tenant.tenant import NAMESPACE
 
 LEASE = "coordination.k8s.io/v1/Lease"
-INTERVAL, DURATION = 10, 40
-"""The defaults of --dpu-node-lease-renew-interval and --dpu-node-lease-duration, in seconds."""
+
+# The defaults of --dpu-node-lease-renew-interval and --dpu-node-lease-duration, in seconds.
+INTERVAL = 10
+DURATION = 40
 
 
 def renew(tenant: Client, host: str, at: dt.datetime, labels: Mapping[str, str] | None = None) -> None:
@@ -35,7 +37,9 @@ class LeaseRenewals:
     """
 
     def __init__(self, infra: Client, tenant: Client, hosts: Mapping[str, str]) -> None:
-        self._infra, self._tenant, self._hosts = infra, tenant, hosts
+        self._infra = infra
+        self._tenant = tenant
+        self._hosts = hosts
         self.cut_off: set[str] = set()
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, name="dpu-lab-leases", daemon=True)

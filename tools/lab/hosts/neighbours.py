@@ -15,8 +15,10 @@ from tools.lab.hosts.workers import NETWORK_LABEL, daemon_set_pod
 from tools.lab.kubelets import faults, kubelet
 from tools.lab.tenant.tenant import NAMESPACE
 
-FULL, ON_HOST = "ovnkube-node", "ovnkube-node-dpu-host"
-"""The tenant's DaemonSets for nodes with their own network, and for those with a DPU."""
+FULL = "ovnkube-node"
+"""The tenant's DaemonSet for nodes with their own network."""
+ON_HOST = "ovnkube-node-dpu-host"
+"""The tenant's DaemonSet for nodes with a DPU."""
 NO_NETWORK = "container runtime network not ready: no CNI configuration file"
 """Why a host is NotReady while its ovnkube is not."""
 
@@ -68,7 +70,8 @@ def ovnkube_pod(tenant: Client, node: Object) -> Object:
 
 
 def _run_host(tenant: Client, infra: Client, node: Object, serving: _DpuPod | None, *, gated: bool) -> None:
-    uses_dpu, switch = NETWORK_LABEL in node["metadata"]["labels"], has_switch(tenant, node)
+    uses_dpu = NETWORK_LABEL in node["metadata"]["labels"]
+    switch = has_switch(tenant, node)
     pod = ovnkube_pod(tenant, node)
     served = False
     if serving is not None:

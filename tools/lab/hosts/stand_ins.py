@@ -25,9 +25,11 @@ class StandIns:
         self._hosts = hosts
         self._for_rehearsal = for_rehearsal
         self.only_cordoned = False
-        self._tenant, self._infra = Client(tenant), Client(infra)
+        self._tenant = Client(tenant)
+        self._infra = Client(infra)
         self._watchers = tenant_watcher, infra_watcher = Client(tenant), Client(infra)
-        self._wake, self._stop = threading.Event(), threading.Event()
+        self._wake = threading.Event()
+        self._stop = threading.Event()
         tenant_kinds = ("v1/Node", "v1/Pod", sriov_operator.POLICY, sriov_operator.CONFIG)
         self._informers = [
             *(Informer(tenant_watcher, kind, self._wake.set) for kind in tenant_kinds),

@@ -11,7 +11,8 @@ from tools.lab.cluster.client import Client, Object, name_of, namespace_of
 from tools.lab.tenant.tenant import NAMESPACE
 
 SRIOV = "openshift-sriov-network-operator"
-NETWORK_LABEL, POOL_LABEL = "network.operator.openshift.io/dpu-host", "node-role.kubernetes.io/dpu-host"
+NETWORK_LABEL = "network.operator.openshift.io/dpu-host"
+POOL_LABEL = "node-role.kubernetes.io/dpu-host"
 CHASSIS_ID, GATEWAY, ENCAP_IPS, MGMT_PORT, DPU_HOST_ADDR = (
     f"k8s.ovn.org/{name}"
     for name in ("node-chassis-id", "l3-gateway-config", "node-encap-ips", "node-mgmt-port", "primary-dpu-host-addr")

@@ -77,7 +77,8 @@ def inherit(api: Client, pod: Object) -> Object:
     # Read again after a write: a fault that was undone meanwhile has missed the annotation that we were about to set.
     while keys and (wanted := _for_new_pods(api).get(keys[0], {})) != given:
         patch = {"metadata": {"annotations": dict.fromkeys(given) | wanted}}
-        pod, given = api.patch("v1/Pod", name_of(pod), patch, namespace_of(pod)), wanted
+        pod = api.patch("v1/Pod", name_of(pod), patch, namespace_of(pod))
+        given = wanted
     return pod
 
 
@@ -92,7 +93,8 @@ def _for_new_pods(api: Client) -> dict[str, Object]:
 
 
 def _annotate_new_pods(admin: Client, namespace: str, owner: str, change: Object) -> None:
-    wanted, key = _for_new_pods(admin), f"{namespace}.{owner}"
+    wanted = _for_new_pods(admin)
+    key = f"{namespace}.{owner}"
     wanted[key] = {name: value for name, value in (wanted.get(key, {}) | change).items() if value is not None}
     data = {key: json.dumps(annotations) for key, annotations in wanted.items() if annotations}
     metadata = {"name": _NEW_PODS, "namespace": _SYSTEM}

@@ -42,7 +42,8 @@ def report_pod(api: Client, pod: Object, failure: Failure | None) -> None:
 
 def sync_pod(api: Client, pod: Object) -> None:
     """Take the next step in a pod's life: start it, change its readiness, complete it or remove it."""
-    metadata, status = pod["metadata"], pod.get("status") or {}
+    metadata = pod["metadata"]
+    status = pod.get("status") or {}
     with _unless_outdated():
         if "deletionTimestamp" in metadata:
             if not metadata.get("finalizers"):
@@ -142,7 +143,8 @@ def _address(pod: Object, host: str) -> Object:
 
 def _status_change(pod: Object) -> Object:
     """Return the fields of a pod's status that have to change, or nothing."""
-    status, failure = pod.get("status") or {}, _failure(pod)
+    status = pod.get("status") or {}
+    failure = _failure(pod)
     if failure:
         wanted = _status(pod, failure)
         return {} if _summary(wanted) == _summary(status) else wanted
@@ -155,7 +157,8 @@ def _status_change(pod: Object) -> Object:
 
 
 def _failure(pod: Object) -> Failure | None:
-    notes, spec = annotations_of(pod), pod["spec"]
+    notes = annotations_of(pod)
+    spec = pod["spec"]
     if faults.FAIL in notes:
         return Failure(notes[faults.FAIL], spec["containers"][-1]["name"])
     if _FAILURE in notes:
@@ -177,7 +180,8 @@ def _status(pod: Object, failure: Failure | None) -> Object:
         ready["lastTransitionTime"] = _LONG_AGO
     others = [_condition("Initialized", is_true=initialized), _condition("ContainersReady", is_true=failure is None)]
     scheduled = [each for each in pod.get("status", {}).get("conditions") or [] if each["type"] == "PodScheduled"]
-    running, waiting = {"running": {"startedAt": now()}}, {"waiting": {"reason": "PodInitializing"}}
+    running = {"running": {"startedAt": now()}}
+    waiting = {"waiting": {"reason": "PodInitializing"}}
     init, main = (
         {each["name"]: _container(each, state if initialized else waiting, ready=initialized) for each in specs}
         for specs, state in (

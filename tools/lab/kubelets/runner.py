@@ -16,7 +16,8 @@ from tools.lab.kubelets import faults, kubelet, server
 from tools.lab.kubelets.simulated_nodes import SIMULATED, SIMULATED_AGENT
 from tools.programs import directories, processes
 
-_AGENT_VERSION, _AGENT_TIME = "dpu.openshift.io/agent-version", "dpu.openshift.io/agent-time"
+_AGENT_VERSION = "dpu.openshift.io/agent-version"
+_AGENT_TIME = "dpu.openshift.io/agent-time"
 _AGENT_HEARTBEAT = 60
 """Seconds between the reports of an agent that has nothing new."""
 _PROGRAM = "kubelets"
@@ -38,7 +39,9 @@ class Kubelets:
     """Updates the status of each simulated node, and of its pods, whenever one of them changes."""
 
     def __init__(self, access: Access, port: int, *, all_nodes: bool) -> None:
-        self._api, self._port, self._all_nodes = Client(access), port, all_nodes
+        self._api = Client(access)
+        self._port = port
+        self._all_nodes = all_nodes
         self._wake = threading.Event()
         self._nodes, self._pods = (Informer(self._api, kind, self._wake.set) for kind in ("v1/Node", "v1/Pod"))
         self._synced: set[str] = set()
@@ -90,7 +93,8 @@ class Kubelets:
             self._api.patch("v1/Node", name_of(node), {"status": status}, None, "status")
 
     def _renew_report(self, node: Object) -> None:
-        name, reported = name_of(node), annotations_of(node).get(_AGENT_TIME, "")
+        name = name_of(node)
+        reported = annotations_of(node).get(_AGENT_TIME, "")
         if name not in self._reports or self._reports[name][0] != reported:
             self._reports[name] = reported, time.monotonic()
         elif time.monotonic() - self._reports[name][1] >= _AGENT_HEARTBEAT:

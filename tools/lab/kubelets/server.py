@@ -19,8 +19,11 @@ LOG = "pods.log"
 SHELL = "pods.env"
 """The file in the cluster's directory that bash reads before it runs a command."""
 
-_CONTROL, _SYN_STREAM, _SYN_REPLY, _FIN = 0x8003, 1, 2, 1
-"""From SPDY 3.1, in which the API server talks to a kubelet."""
+# From SPDY 3.1, in which the API server talks to a kubelet.
+_CONTROL = 0x8003
+_SYN_STREAM = 1
+_SYN_REPLY = 2
+_FIN = 1
 
 
 def start(folder: Path, port: int) -> None:

@@ -9,8 +9,10 @@ from pathlib import Path
 from tools.programs import artifacts, binaries, debs, directories, workstation
 from tools.virtual_dpu.image.keys import digest, of_files, tree
 
-ROOT_USER, USERS = 1_000_000, 65536
-"""The first of this machine's user IDs that a node gets, and their number."""
+ROOT_USER = 1_000_000
+"""The first of this machine's user IDs that a node gets."""
+USERS = 65536
+"""The number of those IDs."""
 RELEASE = "bookworm"
 PACKAGES = (
     "containerd", "containernetworking-plugins", "dbus", "iproute2", "iptables", "mount", "openvswitch-switch", "runc",

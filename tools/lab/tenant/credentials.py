@@ -12,7 +12,8 @@ from tools.lab.cluster.kubeconfig import Access
 from tools.programs import directories
 
 NAMESPACE = "dpu-network-operator"
-OPERATOR, PODS = "dpu-operator", "dpu-ovnkube"
+OPERATOR = "dpu-operator"
+PODS = "dpu-ovnkube"
 HOSTS = ("dpu-host-0", "dpu-host-1", "dpu-host-2")
 """The tenant's nodes that have a DPU."""
 EXAMPLE = directories.REPOSITORY / "operator/dpu_operator/examples/ovnkubeconfig.yaml"

@@ -115,7 +115,9 @@ class Tenant:
         return str(written["metadata"]["resourceVersion"])
 
     def _upsert(self, item: Object) -> Object:
-        kind, name, namespace = kind_of(item), name_of(item), namespace_of(item)
+        kind = kind_of(item)
+        name = name_of(item)
+        namespace = namespace_of(item)
         known = self.admin.find(kind, name, namespace)
         if known is None:
             created = self.admin.create(item)

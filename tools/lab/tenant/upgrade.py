@@ -12,7 +12,8 @@ from tools.lab.cluster.client import Client, Object
 from tools.lab.tenant.tenant import NAMESPACE
 
 RELEASE = "release.openshift.io/version"
-DAEMON_SET, DEPLOYMENT = "apps/v1/DaemonSet", "apps/v1/Deployment"
+DAEMON_SET = "apps/v1/DaemonSet"
+DEPLOYMENT = "apps/v1/Deployment"
 CLUSTER_VERSION = "config.openshift.io/v1/ClusterVersion"
 NETWORK = "operator.openshift.io/v1/Network"
 

@@ -36,7 +36,12 @@ _DATAGRAM = 65536  # bytes; more than any event
 _EVENTS = {devlink.DEVLINK_CMD_NEW, devlink.DEVLINK_CMD_DEL, devlink.DEVLINK_CMD_PORT_NEW, devlink.DEVLINK_CMD_PORT_DEL}
 """The kernel has no event for a mode change, but ports appear or disappear with it."""
 
-_LEGACY, _SWITCHDEV, _SWITCHDEV_INACTIVE = 0, 1, 2  # enum devlink_eswitch_mode
+
+# enum devlink_eswitch_mode
+_LEGACY = 0
+_SWITCHDEV = 1
+_SWITCHDEV_INACTIVE = 2
+
 _MODES = {
     _LEGACY: EswitchMode.LEGACY,
     _SWITCHDEV: EswitchMode.SWITCHDEV,
@@ -100,7 +105,8 @@ def send(
 
     def exchange(flags: int) -> list[Message]:
         message = devlink.devlinkcmd()
-        message["cmd"], message["version"] = command, 1
+        message["cmd"] = command
+        message["version"] = 1
         message["attrs"] = [("DEVLINK_ATTR_BUS_NAME", bus), ("DEVLINK_ATTR_DEV_NAME", function), *attributes]
         responses = channel.nlm_request(message, channel.prid, NLM_F_REQUEST | flags)
         return [each for each in responses if isinstance(each, reply)]  # without the acknowledgement
@@ -220,7 +226,8 @@ class KernelDevlink:
         budget = self._budget
         if budget is None or not budget.covers(function):
             return self._calls.run(subject, call, seconds=seconds)
-        began, computed = time.monotonic(), time.process_time()
+        began = time.monotonic()
+        computed = time.process_time()
         try:
             return self._calls.run(subject, call, seconds=min(seconds, max(budget.seconds, _SHORTEST)))
         except MachineError as error:

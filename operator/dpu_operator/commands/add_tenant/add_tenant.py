@@ -106,7 +106,8 @@ def main(options: SetupOptions) -> int:
     stated, config = read_config(Path(options.filename))
     if options.grant_consent:
         host_consent.require_hosts(config)
-    infra, tenant = infra_access(options), tenant_access(options)
+    infra = infra_access(options)
+    tenant = tenant_access(options)
     work = asyncio.run(_prepare(infra, tenant, stated, config, options))
     as_json = options.output == "json"
     # Standard output is kept for the JSON or the objects, if there are any.
@@ -146,7 +147,8 @@ def _confirm(options: SetupOptions) -> None:
 
 
 async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, options: SetupOptions) -> _Work:
-    accounts, namespace = desired_state.accounts(stated), config["metadata"]["namespace"]
+    accounts = desired_state.accounts(stated)
+    namespace = config["metadata"]["namespace"]
     server = server_url(options.server) if options.server else None
     given_ca = _read_ca(Path(options.certificate_authority)) if options.certificate_authority else ""
     async with Cluster(infra, manager=MANAGER) as infra_client, Cluster(tenant) as tenant_client:
@@ -167,7 +169,8 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, opti
             changed, unchanged = await resource.needed(infra_client, setup.resource, exists=bool(clusters.resource))
     cluster_ca = text_at(clusters.tenant.object(TenantKey.ROOT_CA), "data", "ca.crt")
     sources = endpoint.EndpointSources(tenant, server, given_ca, cluster_ca, node_identity=setup.node_identity)
-    credentials, warnings = [], [*setup.warnings, *unchanged, *revocation.warnings(options.shut_out, clusters.infra)]
+    credentials = []
+    warnings = [*setup.warnings, *unchanged, *revocation.warnings(options.shut_out, clusters.infra)]
     if revoke := _revokes(options) or dpus.withdraws_token:
         warnings += revocation.unrevoked(clusters.infra, (config, clusters.resource))
     warnings += choices.warnings(dpus, clusters.infra, node_identity=setup.node_identity)

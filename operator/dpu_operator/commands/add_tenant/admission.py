@@ -113,7 +113,8 @@ def rebase_role(wanted: Obj, admission: Admission, *, read: Obj, live: Obj) -> O
 
 def _is_contradicted(host: Host, tenant: TenantCluster) -> bool:
     """Return whether the host's SR-IOV operator reports another card than the DPU's agent does."""
-    claimed, found = mac_addresses.reported(host.dpu), tenant.card_macs.get(host.name)
+    claimed = mac_addresses.reported(host.dpu)
+    found = tenant.card_macs.get(host.name)
     return bool(claimed and found and claimed.isdisjoint(found))
 
 

@@ -19,7 +19,8 @@ from dpu_operator.plan.tenant.token_renewal import ACCOUNTS, DISABLED, ENABLED
 from dpu_shared import node_certificate
 from dpu_shared.errors import UserError
 
-DAYS, DAYS_WITHOUT_RENEWAL = 90, 365
+DAYS = 90
+DAYS_WITHOUT_RENEWAL = 365
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +81,8 @@ def withhold_from_dpus(resource: Obj | None, name: str) -> dict[str, str]:
 def choose_token(options: SetupOptions, infra: InfraCluster, name: str) -> TokenChoice:
     before = text_at(infra.live.get(Ref(SECRET, infra.namespace, name)), "metadata", "annotations", RENEWAL_ANNOTATION)
     renewed = options.renewal == "on" if options.renewal else before != DISABLED
-    stored, days = stored_credential(infra, name), 0
+    stored = stored_credential(infra, name)
+    days = 0
     # A lifetime that suits renewals is too short without them, and the reverse.
     if stored.account in ACCOUNTS and stored.lifetime and before == (ENABLED if renewed else DISABLED):
         days = round(stored.lifetime / dt.timedelta(days=1))

@@ -109,7 +109,9 @@ def blockers(clusters: Clusters) -> list[CheckLine]:
 
 def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: bool = True) -> Setup:
     """Return the objects to apply in both clusters. `stated` is the OVNKubeConfig from the file, without defaults."""
-    infra, tenant, detection = clusters.infra, clusters.tenant, detect(clusters.tenant)
+    infra = clusters.infra
+    tenant = clusters.tenant
+    detection = detect(clusters.tenant)
     uses_identity = clusters.uses_identity
     mapped, unmapped = find_hosts(infra, tenant)
     admission = Admission()

@@ -23,10 +23,12 @@ async def needed(cluster: Cluster, resource: Obj, *, exists: bool) -> tuple[tupl
     ref = ref_of(resource)
     live = await cluster.get(ref, managed_fields=True)
     if field_owners.applier(live):
-        changed, warnings = changes([_own_part(resource)], {ref: live}), list(_warnings(resource, live))
+        changed = changes([_own_part(resource)], {ref: live})
+        warnings = list(_warnings(resource, live))
     else:
         predicted = await cluster.apply(ref, resource, dry_run=True)
-        changed, warnings = changes([resource | {"spec": predicted["spec"]}], {ref: live}), []
+        changed = changes([resource | {"spec": predicted["spec"]}], {ref: live})
+        warnings = []
     removed = (f"{'.'.join(path)} is removed" for path in sorted(set(field_owners.leftovers(live, resource).values())))
     fields = (*(changed[0].fields if changed else ()), *removed)
     return ((NeededChange(ref, resource, fields),) if fields else ()), warnings

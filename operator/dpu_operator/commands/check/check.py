@@ -49,7 +49,9 @@ def main(kubeconfig: str, options: CheckOptions) -> int:
     """Run the command. Return 3 if the credential has expired, or a required object or permission is missing."""
     access = vet(_read(kubeconfig))
     tried = asyncio.run(check_credential(access, options.tenant_namespace))
-    lines, everything, now = tried.lines, tried.everything, tried.now
+    lines = tried.lines
+    everything = tried.everything
+    now = tried.now
     bad = [] if tried.for_dpus else [line for line in lines if line.bad]
     expired = access.expires is not None and access.expires <= now
     if options.output == "json":

@@ -135,7 +135,8 @@ def _operator_status(infra: InfraCluster) -> list[CheckLine]:
 
 async def _kubeconfigs(cluster: Cluster, config: Obj) -> tuple[Access | CheckLine, Reading | None]:
     """Return the operator's access to the tenant or a kubeconfig's problem, and the DPUs' separate kubeconfig."""
-    space, spec = config["metadata"]["namespace"], config["spec"]
+    space = config["metadata"]["namespace"]
+    spec = config["spec"]
     own = await _kubeconfig(cluster, space, spec["kubeConfigFile"])
     name = spec.get("nodeKubeConfigFile")
     if not name or name == spec["kubeConfigFile"]:

@@ -36,7 +36,8 @@ def move_behind_command(argv: Sequence[str]) -> list[str]:
 
 def _split(argv: Sequence[str]) -> tuple[list[str], list[str]]:
     """Return the leading global options, each as one word, and the remaining arguments."""
-    options, rest = [], list(argv)
+    options = []
+    rest = list(argv)
     while rest:
         name, equals, value = rest[0].partition("=")
         if name in _WITH_VALUE and equals:

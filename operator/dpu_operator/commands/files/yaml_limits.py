@@ -46,7 +46,8 @@ def check_yaml(text: str) -> None:
         yaml.YAMLError: it is not valid YAML.
 
     """
-    allowed, expanded = ALIAS_LIMIT + len(text), 0
+    allowed = ALIAS_LIMIT + len(text)
+    expanded = 0
     anchors: dict[str | None, _Extent] = {}
     parents: list[tuple[str | None, _Extent]] = [(None, _Extent())]
     for event in parse_events(text):

@@ -100,7 +100,9 @@ class _Paths:
 
 def _unused(folder: str, name: str, taken: set[str]) -> str:
     """Return a path in the folder that is not taken, ignoring case: archives are unpacked on macOS and Windows too."""
-    found, original, number = folder + _shorten(name), PurePosixPath(name), len(taken)
+    found = folder + _shorten(name)
+    original = PurePosixPath(name)
+    number = len(taken)
     while found.lower() in taken:
         found = folder + _shorten(f"{original.stem}~{number}{original.suffix}")
         number += 1
@@ -183,5 +185,8 @@ class Archive:
 
     def _add(self, name: str, kind: bytes, mode: int, content: bytes = b"") -> None:
         entry = tarfile.TarInfo(name)
-        entry.type, entry.mode, entry.size, entry.mtime = kind, mode, len(content), int(time.time())
+        entry.type = kind
+        entry.mode = mode
+        entry.size = len(content)
+        entry.mtime = int(time.time())
         self._tar.addfile(entry, io.BytesIO(content))

@@ -117,7 +117,8 @@ async def _read(cluster: Cluster, tenant: str) -> _Known:
     except ApiError as error:  # other resources may still be readable
         both = ()
         missing.append(Missing(f"infra: the health of the DPUs: {error}."))
-    now, configs = cluster.now(), [infra.config for infra, _ in both]
+    now = cluster.now()
+    configs = [infra.config for infra, _ in both]
     lease = await seen(cluster, PLACE)
     holder = text_at(lease.object, "spec", "holderIdentity")
     operator = (Process.named(holder).namespace if holder else "") or OPERATOR
@@ -132,7 +133,8 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
     slots = asyncio.Semaphore(TENANTS_AT_ONCE)
 
     async def one(config: Obj, before: TenantCluster) -> None:
-        name, space = full_name(config), text_at(config, "metadata", "namespace")
+        name = full_name(config)
+        space = text_at(config, "metadata", "namespace")
         secret = known.infra.objects.get(Ref(SECRET, space, text_at(config, "spec", "kubeConfigFile")))
         visibility = Visibility.PRESENT if secret else Visibility.ABSENT
         reading = credentials.read(

@@ -34,7 +34,8 @@ def main(options: ListOptions) -> int:
 
 async def _follow(options: ListOptions, config: Obj, tenant: Access) -> None:
     before: list[ListEntry] | None = None
-    live, drawn = options.watch and progress.can_redraw(), 0
+    live = options.watch and progress.can_redraw()
+    drawn = 0
     async with observer.connect(config, tenant, infra_access(options)) as clusters:
         if options.watch:
             clusters.watch_settings()

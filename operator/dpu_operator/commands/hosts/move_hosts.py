@@ -31,7 +31,8 @@ def main(options: MoveOptions) -> int:
     infra = infra_access(options) if options.direction == "hand-over" else None
     tenant = tenant_access(options)
     config = resource.find(options, tenant)
-    connect, output = partial(observer.connect, config, tenant, infra), HostsOutput(options)
+    connect = partial(observer.connect, config, tenant, infra)
+    output = HostsOutput(options)
     settings = HostsSettings(
         max_unavailable=options.max_unavailable or 1,
         verify=True if output.several and options.verify is None else options.verify,

@@ -70,7 +70,8 @@ def _roles(*, verify: bool) -> Iterator[Obj]:
         names = {"resourceNames": [name]} if name else {}
         rules[namespace].append({"apiGroups": [group], "resources": sorted(plurals), **names, "verbs": list(verbs)})
     for namespace, granted in rules.items():
-        kind, version = "Role" if namespace else "ClusterRole", f"{_RBAC}/v1"
+        kind = "Role" if namespace else "ClusterRole"
+        version = f"{_RBAC}/v1"
         yield {"apiVersion": version, "kind": kind, "metadata": limits.metadata(MANAGER, namespace), "rules": granted}
         yield {
             "apiVersion": version,
@@ -153,7 +154,8 @@ def _admission(hosts: Collection[str]) -> Iterator[Obj]:
 
 
 def _verification(labels: Mapping[str, str]) -> Iterator[Obj]:
-    prefix, metadata = probe_objects.NAMESPACE_PREFIX, probe_objects.namespace(labels, "")["metadata"]
+    prefix = probe_objects.NAMESPACE_PREFIX
+    metadata = probe_objects.namespace(labels, "")["metadata"]
     rules = {
         f"may create and delete only the namespaces {prefix}*": (
             f"(object == null ? oldObject : object).metadata.name.startsWith('{prefix}')"

@@ -30,7 +30,8 @@ def main(options: PreviewOptions) -> int:
     if problem := HostsSettings.from_spec(config["spec"]).problem:
         raise UserError(problem, "")
     found = asyncio.run(_check(config, tenant, infra_access(options)))
-    moves, done = found.moves, len(found.diff.done)
+    moves = found.moves
+    done = len(found.diff.done)
     if options.output == "json":
         hosts = [{"name": e.host, "action": e.direction, "waits": bool(e.held), "message": _describe(e)} for e in moves]
         checks = [{"result": each.result, "message": each.message, "names": each.hosts} for each in found.checks]

@@ -38,7 +38,8 @@ class PlainLines:
 
     def update(self) -> None:
         for each in self._rollout.transitions:
-            previous, self._current[each.name] = self._current.get(each.name, ()), each.lines
+            previous = self._current.get(each.name, ())
+            self._current[each.name] = each.lines
             if new := [line for line in each.lines if line not in previous]:
                 self._print(each, new)
         if self._several and self._rollout.first_failure and not self._stopping and self._rollout.in_flight():

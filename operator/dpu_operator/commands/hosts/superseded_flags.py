@@ -25,7 +25,11 @@ from dpu_operator.commands.hosts.options import ChangeOptions, ListOptions, Move
 
 def is_used(argv: Sequence[str]) -> bool:
     """Return whether a command line has an option other than --help where `hosts` expects a verb."""
-    command, following, *_ = (*(argv[1:] if argv[:1] and argv[0].startswith("--d") else argv), "", "")
+    begins_with_debug = bool(argv) and argv[0].startswith("--d")  # argparse accepts abbreviations
+    words = argv[1:] if begins_with_debug else argv
+    if len(words) < 2:
+        return False
+    command, following = words[:2]
     return command == "hosts" and following.startswith("-") and following not in ("-h", "--help")
 
 

@@ -49,7 +49,8 @@ def parse(text: str) -> Ref:
 
 def main(options: WorkloadOptions) -> int:
     """Show the patch, prompt, and apply it."""
-    access, ref = tenant_access(options), options.workload
+    access = tenant_access(options)
+    ref = options.workload
     workload, patch = asyncio.run(_read(access, ref, undo=options.undo))
     if not asyncio.run(_apply(access, ref, workload, patch, dry_run=True)):
         console.show(f"{ref} in the tenant {access.host} needs no change.")

@@ -85,7 +85,8 @@ def load(folder: Path, namespaces: Container[str] | None = None) -> dict[Ref, Ob
                 raise UserError(f"In {path}, metadata.namespace is not a string.", "Write the name of a namespace.")
             ref = Ref(kind_of(obj), meta.get("namespace"), meta["name"])
             if ref not in objects or _newer(ref, (places[ref], objects[ref]), (path, obj)):
-                objects[ref], places[ref] = obj, path
+                objects[ref] = obj
+                places[ref] = path
     if not objects:
         raise UserError(
             f"{folder} holds none of the Kubernetes objects that are needed.",

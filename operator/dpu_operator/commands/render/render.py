@@ -109,7 +109,8 @@ def _default_pool(config: Obj) -> dict[Ref, Obj]:
 
 def _placeholder_kubeconfig(config: Obj) -> dict[Ref, Obj]:
     """Return a placeholder for the pods' kubeconfig Secret, so the output is complete but has no real credentials."""
-    namespace, spec = config["metadata"]["namespace"], config["spec"]
+    namespace = config["metadata"]["namespace"]
+    spec = config["spec"]
     name = spec.get("nodeKubeConfigFile") or spec["kubeConfigFile"]
     cluster = {"server": "https://api.example.com:6443", "certificate-authority-data": _base64("no certificate\n")}
     kubeconfig = {

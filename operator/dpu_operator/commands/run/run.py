@@ -23,7 +23,8 @@ def main(options: RunOptions) -> int:
     """Run until SIGTERM. Return 0 after a clean shutdown, and 1 if another operator has taken over."""
     logs.configure(style=options.log_format, verbose=options.verbose)
     _allow_many_connections()
-    kubeconfig, context = options.infra_kubeconfig or os.environ.get("KUBECONFIG"), options.infra_context or ""
+    kubeconfig = options.infra_kubeconfig or os.environ.get("KUBECONFIG")
+    context = options.infra_context or ""
     access = admin_access(kubeconfig, context, lasting=True)
     olm = os.environ.get("OPERATOR_CONDITION_NAME")
     return app.run(

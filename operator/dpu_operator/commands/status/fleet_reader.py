@@ -89,7 +89,8 @@ async def observe(
     }
     if tenant and not configs:
         raise NoResourceError(tenant)
-    pending, slots = list(configs), asyncio.Semaphore(AT_ONCE)
+    pending = list(configs)
+    slots = asyncio.Semaphore(AT_ONCE)
     # With many tenants, the TLS handshakes for parallel requests would take longer than the requests.
     at_once = max(AT_ONCE // max(len(configs), 1), 1)
 
@@ -115,12 +116,14 @@ async def _infra(cluster: Cluster, shared: Source, config: Obj, now: dt.datetime
 
 async def _tenant(cluster: Cluster, infra: InfraCluster, keys: Sequence[TenantKey], *, at_once: int) -> TenantCluster:
     """Read a resource's tenant with the operator's kubeconfig."""
-    space, name = infra.namespace, infra.spec["kubeConfigFile"]
+    space = infra.namespace
+    name = infra.spec["kubeConfigFile"]
     reading = credentials.read(await seen(cluster, Ref(SECRET, space, name)), name=name, namespace=space)
     if reading.access is None:
         return _unread(reading.credential.problem or f"Secret {space}/{name} may not be read.")
     # The connect timeout is generous, because parsing other responses blocks the event loop meanwhile.
-    access, namespace = reading.access.with_retries(), infra.spec["tenantNamespace"]
+    access = reading.access.with_retries()
+    namespace = infra.spec["tenantNamespace"]
     by_mac = any(map(mac_addresses.reported, pool_state.members(infra.pool.object, infra.nodes)))
     try:
         async with Cluster(access, request_timeout=TENANT_TIMEOUT, connect_timeout=TENANT_TIMEOUT) as client:

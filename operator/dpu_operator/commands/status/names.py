@@ -45,5 +45,6 @@ async def _tenants(access: Access) -> set[str]:
 async def _nodes(access: Access, kind: str, tenant: str) -> set[str]:
     async with Cluster(access) as cluster:
         records = [record for each in await read_tenants(cluster, tenant) for record in each.records]
-    hosts, dpus = {record.host for record in records}, {record.dpu for record in records}
+    hosts = {record.host for record in records}
+    dpus = {record.dpu for record in records}
     return {"hosts": hosts, "dpus": dpus}.get(kind, hosts | dpus)

@@ -107,7 +107,8 @@ def build_purpose(
             f"No DPU can join a tenant of release {release}.", "Write the whole release with --release, such as 4.20."
         )
     if minor is not None and minor < identity.FIRST_RELEASE:
-        topology, role = Topology.CENTRAL, NodeRole.WHOLE
+        topology = Topology.CENTRAL
+        role = NodeRole.WHOLE
     else:
         topology = Topology.SINGLE_ZONE if minor == identity.FIRST_RELEASE else Topology.INTERCONNECT
         role = NodeRole.LIMITED
@@ -142,7 +143,9 @@ async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str], set[s
         UserError: the cluster is unreachable or rejects a request.
 
     """
-    namespace, name, pool = config["metadata"]["namespace"], config["metadata"]["name"], config["spec"]["poolName"]
+    namespace = config["metadata"]["namespace"]
+    name = config["metadata"]["name"]
+    pool = config["spec"]["poolName"]
     with user_errors(access, "read nodes, machineconfigpools and the resource's namespace"):
         async with Cluster(access) as cluster:
             live = await find(cluster, Ref(OVN_KUBE_CONFIG, namespace, name))

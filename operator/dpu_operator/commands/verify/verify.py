@@ -25,7 +25,8 @@ def has_passed(lines: list[CheckLine]) -> bool:
 def main(options: VerifyOptions) -> int:
     """Verify each host in turn. Return 3 if a check has failed."""
     tenant = tenant_access(options)
-    config, infra = resource.find(options, tenant), infra_access(options)
+    config = resource.find(options, tenant)
+    infra = infra_access(options)
     try:
         results = asyncio.run(_verify_all(infra, tenant, config, options))
     except asyncio.CancelledError:

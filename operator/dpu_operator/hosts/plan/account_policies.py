@@ -80,7 +80,8 @@ def is_worker() -> str:
 
 def changes_only(field: str, writable: str, removable: str = "false") -> str:
     """Return an expression that holds if each changed key `k` of a map is writable, or was removable."""
-    new, old = keys("object", field), keys("oldObject", field)
+    new = keys("object", field)
+    old = keys("oldObject", field)
     return (
         f"{new}.all(k, {writable} || oldObject.metadata.?{field}[?k] == object.metadata.?{field}[?k]) && "
         f"{old}.all(k, {writable} || {removable} || k in {new})"

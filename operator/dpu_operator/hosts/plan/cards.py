@@ -88,7 +88,8 @@ def gateway(node: Obj) -> Obj:
 
 def address_is_elsewhere(node: Obj, port: Port) -> bool:
     """Return whether the node's address is known to be on another port."""
-    gateway_mac, port_mac = normalize(text_at(gateway(node), "mac-address")), normalize(text_at(port.interface, "mac"))
+    gateway_mac = normalize(text_at(gateway(node), "mac-address"))
+    port_mac = normalize(text_at(port.interface, "mac"))
     return bool(gateway_mac and port_mac) and gateway_mac != port_mac
 
 
@@ -111,7 +112,8 @@ def _card(interface: Obj) -> str:
 
 
 def _usable(host: str, interface: Obj) -> Port | Problem:
-    name, functions = text_at(interface, "name"), dig(interface, "totalvfs")
+    name = text_at(interface, "name")
+    functions = dig(interface, "totalvfs")
     functions = max(functions, 0) if isinstance(functions, int) else 0
     if not name:
         return host_problem(

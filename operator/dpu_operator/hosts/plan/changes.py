@@ -65,7 +65,8 @@ def changes(objects: Iterable[Obj], live: Mapping[Ref, Obj]) -> tuple[NeededChan
         if there is None:
             found.append(NeededChange(ref, obj))
         elif differing := list(differences(obj, there)):
-            fields, paths = tuple(_describe_field(*each) for each in differing), tuple(each[0] for each in differing)
+            fields = tuple(_describe_field(*each) for each in differing)
+            paths = tuple(each[0] for each in differing)
             found.append(NeededChange(ref, obj, fields, paths, None if is_ours(there) else _differing(obj, there)))
     return tuple(found)
 
@@ -79,7 +80,8 @@ def _differing(desired: Obj, live: Obj) -> Obj:
 
 
 def _describe_field(path: str, have: Any, want: Any) -> str:
-    new, old = json.dumps(want), json.dumps(have)
+    new = json.dumps(want)
+    old = json.dumps(have)
     if max(len(new), len(old)) > _SHOWN:
         return f"{path} is {'added' if have is None else 'replaced'}"
     return f"{path} is {new}" + ("" if have is None else f", was {old}")

@@ -81,7 +81,8 @@ def pending_change(dpu: ServingDpu) -> str:
 
 def dpu_problem(dpu: ServingDpu) -> Problem | None:
     """Return why the DPU can't serve a host, apart from a pending change, according to its Node and its agent."""
-    (state, message), report = _agent_state(dpu), report_on(dpu.node)
+    (state, message) = _agent_state(dpu)
+    report = report_on(dpu.node)
     can_serve = state is Reason.READY or (state is Reason.DEGRADED and report and report.can_serve)
     if not (can_serve or pending_change(dpu)):
         return host_problem(f"The DPU {dpu.name} is not ready for its host: {message}.", HOST_REMEDIES[state])
@@ -107,7 +108,8 @@ def preset_address(host: HostState, dpu: ServingDpu) -> str:
 
 def wait_for_functions(host: HostState) -> Iterator[Wait]:
     """Wait until the host offers its management functions, and quote the SR-IOV components that provide them."""
-    resource, count = host.management_resource, host.management_functions
+    resource = host.management_resource
+    count = host.management_functions
     if host.offers(resource, count):
         return
     status = text_at(host.cards, "status", "syncStatus") or "empty"

@@ -193,7 +193,8 @@ def has_left_own_network(node: Obj) -> bool:
 
 def is_handed_over(node: Obj, label: tuple[str, str]) -> bool:
     """Return whether a Node's hand-over is finished. `label` is the tenant's network label."""
-    labels, annotations = labels_of(node), map_at(node, "metadata", "annotations")
+    labels = labels_of(node)
+    annotations = map_at(node, "metadata", "annotations")
     moved = (
         POOL_LABEL in labels and labels.get(label[0]) == label[1] and is_for_hosts(pool_state.machine_state(node)[0])
     )

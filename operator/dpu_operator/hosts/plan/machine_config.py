@@ -73,7 +73,8 @@ def members(host: HostState, pool: str) -> list[Obj]:
 
 def final_labels(node: Obj) -> Obj:
     """Return the labels that decide a node's pool once its transition has finished."""
-    labels, progress = labels_of(node), text_at(node, "metadata", "annotations", PROGRESS)
+    labels = labels_of(node)
+    progress = text_at(node, "metadata", "annotations", PROGRESS)
     if progress == HostProgress.HANDING_OVER:
         return {**labels, POOL_LABEL: ""}
     return _without_pool_label(labels) if progress == HostProgress.TAKING_BACK else labels

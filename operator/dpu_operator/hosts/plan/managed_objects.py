@@ -32,7 +32,8 @@ class ManagedObjects:
 
 def plan(seen: Observation, found: SpecDiff) -> ManagedObjects:
     """Plan for the hosts that are handed over, those on their way there, and those that may start."""
-    side, served = seen.side, found.served
+    side = seen.side
+    served = found.served
     incoming = [move for move in found.moves if move.direction is Direction.HAND_OVER]
     # A host that has joined is cordoned before it is prepared, or it could get pods before its verification.
     kept = {*served, *(move.host for move in incoming if move.under_way and not move.has_joined)}

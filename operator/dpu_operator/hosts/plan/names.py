@@ -21,8 +21,10 @@ POOL_LABELS = tuple(f"pools.operator.machineconfiguration.openshift.io/{name}" f
 """The labels of that pool. By the first, the usual KubeletConfig for workers selects it too."""
 PREFIX = "openshift.io/"
 """The prefix that the SR-IOV network operator adds to resource names."""
-MANAGEMENT, PODS = "mgmtvf", "podvf"
-"""The resource names of the host's own virtual function, and of those for its pods."""
+MANAGEMENT = "mgmtvf"
+"""The resource name of the host's own virtual function."""
+PODS = "podvf"
+"""The resource name of the virtual functions for its pods."""
 
 POOL_REF = Ref(MACHINE_CONFIG_POOL, None, POOL)
 MACHINE_CONFIG_REF = Ref(MACHINE_CONFIG, None, f"99-{POOL}-no-open-vswitch")

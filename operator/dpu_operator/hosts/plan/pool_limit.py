@@ -73,7 +73,8 @@ def is_broken(node: Obj) -> bool:
 
 def wait_for_update(host: HostState, name: str) -> Iterator[Wait]:
     """Wait while the machine-config-operator has further nodes of the pool to update, or uses all of its room."""
-    pool, everything = host.pool(name), (host.node, *host.other_nodes)
+    pool = host.pool(name)
+    everything = (host.node, *host.other_nodes)
     nodes = [node for node in everything if machine_config.pool_for(labels_of(node), host.side.pools) == name]
     available = [node for node in nodes if not unavailability(node)]
     updating = [node for node in nodes if is_transient(node) and not _is_ours(node)]

@@ -39,7 +39,8 @@ class HostsSettings:
     @classmethod
     def from_spec(cls, spec: Obj) -> Self:
         """Read the spec of a valid OVNKubeConfig."""
-        hosts, default = map_at(spec, "hosts"), cls()
+        hosts = map_at(spec, "hosts")
+        default = cls()
         return cls(
             names=frozenset(hosts.get("names") or ()),
             selector=hosts.get("selector") or None,

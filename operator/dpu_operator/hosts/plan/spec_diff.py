@@ -61,13 +61,18 @@ class SpecDiff:
 
 def diff_spec(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, ServingDpu] | None = None) -> SpecDiff:
     """Return the hosts that are done, and those that have yet to move. Pass each host's DPU if that is known."""
-    settings, label = HostsSettings.from_spec(infra.spec), network_label(tenant)
+    settings = HostsSettings.from_spec(infra.spec)
+    label = network_label(tenant)
     if left_over := _left_over(infra.config, settings):
         settings = replace(settings, paused=True)
-    moves, done, warnings = [], {}, {}
+    moves = []
+    done = {}
+    warnings = {}
     for node in tenant.nodes:
-        name, notes = name_of(node), annotations_of(node)
-        is_ours, is_listed = notes.get(MOVED_BY) == infra.owner, name in settings.take_back
+        name = name_of(node)
+        notes = annotations_of(node)
+        is_ours = notes.get(MOVED_BY) == infra.owner
+        is_listed = name in settings.take_back
         direction = Direction.TAKE_BACK if is_listed else Direction.HAND_OVER
         # A host that has arrived is under way until the workloads that it has lost run again.
         awaits_pods = notes.get(EVICTED) and (not is_listed or recorded_direction(node) is direction)
@@ -122,9 +127,12 @@ def _failure(node: Obj, direction: Direction, settings: HostsSettings, infra: In
 
 
 def _not_started(node: Obj, direction: Direction, settings: HostsSettings, infra: InfraCluster, label: str) -> Move:
-    name, notes, hands_over = name_of(node), annotations_of(node), direction is Direction.HAND_OVER
+    name = name_of(node)
+    notes = annotations_of(node)
+    hands_over = direction is Direction.HAND_OVER
     move = Move(name, direction, reboots=not (hands_over and is_for_hosts(machine_state(node)[0])))
-    mover, since = notes.get(MOVED_BY, "A command"), recorded_time(node)
+    mover = notes.get(MOVED_BY, "A command")
+    since = recorded_time(node)
     # A command that still runs takes its host again, which renews the time.
     is_abandoned = MOVED_BY not in notes and (since is None or (infra.now - since).total_seconds() > settings.timeout)
     if is_in_transition(node):

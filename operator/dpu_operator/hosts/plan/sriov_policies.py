@@ -100,7 +100,8 @@ def divides(policy: Obj, labels: Obj, port: Port) -> bool:
     Every field of the nicSelector that is set must match (`SriovNetworkNicSelector.Selected` in the SR-IOV network
     operator's api/v1/helper.go).
     """
-    nic, interface = map_at(policy, "spec", "nicSelector"), port.interface
+    nic = map_at(policy, "spec", "nicSelector")
+    interface = port.interface
     names = {_RANGE.sub("", name) for name in list_at(nic, "pfNames") if isinstance(name, str)}
     devices = list_at(nic, "rootDevices")
     return (

@@ -88,8 +88,10 @@ class StatusBuilder:
         return [*grouped(lines, CheckResult.FAILED), *grouped(lines, CheckResult.WARNING)]
 
     def report(self) -> HostsReport:
-        moves, done = self.moves, len(self.diff.done)
-        attempt, under_way = {"attempt": self.diff.settings.attempt}, sum(move.under_way for move in moves)
+        moves = self.moves
+        done = len(self.diff.done)
+        attempt = {"attempt": self.diff.settings.attempt}
+        under_way = sum(move.under_way for move in moves)
         status = {
             "pending": [
                 _item(move, move.failure or move.message) | {"reason": str(self._reason(move))}
@@ -144,7 +146,8 @@ class StatusBuilder:
 
     def _obstacles(self) -> Iterator[tuple[Reason, str]]:
         """Yield why hosts are not as they should be, the most important cause first."""
-        settings, findings = self.diff.settings, self.findings
+        settings = self.diff.settings
+        findings = self.findings
         if settings.problem:
             yield Reason.HOSTS_INVALID, settings.problem
         if fields := listed(self.diff.left_over, 10):

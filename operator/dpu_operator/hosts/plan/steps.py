@@ -134,9 +134,11 @@ def finish(host: HostState, progress: HostProgress, *, keep_taint: bool, annotat
     # The operator removes its own taint when a transition begins, but a take-back also works without an operator.
     others = [taint for taint in _other_taints(host) if dig(taint, "key") != UNSERVED_TAINT]
     spec = {"unschedulable": keep_cordon or None, "taints": [*others, *([TAINT] if keep_taint else [])]}
-    cleared, labels = [KEEP_CORDON, EMPTIED_FOR, UNVERIFIED, FAILED_CHECKS, FAILURE, TAINTED_BY], {}
+    cleared = [KEEP_CORDON, EMPTIED_FOR, UNVERIFIED, FAILED_CHECKS, FAILURE, TAINTED_BY]
+    labels = {}
     if EXCLUDED in host.annotations and not is_held(host.node):
-        cleared, labels = [*cleared, EXCLUDED], {REMEDIATION: None}
+        cleared = [*cleared, EXCLUDED]
+        labels = {REMEDIATION: None}
     optional = (
         dict.fromkeys((_DISABLED_SCALE_DOWN, NO_SCALE_DOWN)) if _DISABLED_SCALE_DOWN in host.annotations else None
     )
@@ -206,10 +208,12 @@ def pod_status(pod: Obj) -> str:
     scheduled = condition(pod, "PodScheduled")
     if text_at(scheduled, "status") == "False":
         return f"It can't be scheduled{quoted(text_at(scheduled, 'message'))}."
-    init, main = list_at(pod, "status", "initContainerStatuses"), list_at(pod, "status", "containerStatuses")
+    init = list_at(pod, "status", "initContainerStatuses")
+    main = list_at(pod, "status", "containerStatuses")
     unready = [container for container in (*init, *main) if dig(container, "ready") is not True]
     for container in unready:
-        name, waiting = text_at(container, "name"), map_at(container, "state", "waiting")
+        name = text_at(container, "name")
+        waiting = map_at(container, "state", "waiting")
         if exited := crashes.last_crash(pod, container):
             output = symptoms.read(text_at(exited, "message"))
             if output.symptom and output.symptom.reason.course is Course.SLOW:

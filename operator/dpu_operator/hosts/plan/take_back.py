@@ -35,7 +35,8 @@ def phases(host: HostState) -> list[Phase]:
     """Return all phases of the take-back, or none for a host that has its own network."""
     if host.has_own_network:
         return []
-    key, pool = host.network_label[0], machine_config.own_pool(host)
+    key = host.network_label[0]
+    pool = machine_config.own_pool(host)
     found = [
         phase(
             f"Cordon and taint {host.name}",

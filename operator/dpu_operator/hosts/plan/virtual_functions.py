@@ -143,7 +143,8 @@ def _functions_of(container: Obj) -> int:
 def build_reverse_patch(workload: Obj, served: Label) -> Obj:
     """Return a strategic merge patch that removes what `build_patch` adds, and nothing else."""
     path = _template_path(workload)
-    template, device = map_at(workload, *path), PREFIX + PODS
+    template = map_at(workload, *path)
+    device = PREFIX + PODS
     tolerations = [each for each in list_at(template, "spec", "tolerations") if dig(each, "key") != HOST_LABEL]
     patch: Obj = {"spec": {"tolerations": tolerations or None}}
     if containers := [

@@ -33,7 +33,8 @@ async def count(infra: Cluster, namespace: str, dpu: str, pod: Obj) -> Flows:
         running, _ = await infra.list(POD, namespace, label_selector=OPERAND_SELECTOR, on_node=dpu)
         if not running:
             return Flows(problem=f"{dpu} has no ovnkube-node pod.")
-        ref, command = Ref(POD, namespace, name_of(running[0])), ("bash", "-c", SCRIPT, "bash", mac)
+        ref = Ref(POD, namespace, name_of(running[0]))
+        command = ("bash", "-c", SCRIPT, "bash", mac)
         printed = await output.run(infra, ref, CONTAINER, command, output.OutputLimits(limit=100, timeout=60))
     except ClusterError as error:
         # The message can quote the request's URL, which contains the whole script.

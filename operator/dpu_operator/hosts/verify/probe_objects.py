@@ -30,8 +30,11 @@ START_SECONDS = 120
 """The default for how long a pod may take to start."""
 RETRY_SECONDS = 10
 """How long the probe repeats a check that fails."""
-HOST_SERVER, WORKER_SERVER, PEER_SERVER = "host-server", "worker-server", "other-host-server"
-HOST_CLIENT, WORKER_CLIENT = "host-client", "worker-client"
+HOST_SERVER = "host-server"
+WORKER_SERVER = "worker-server"
+PEER_SERVER = "other-host-server"
+HOST_CLIENT = "host-client"
+WORKER_CLIENT = "worker-client"
 _EXISTING_SERVICES = 3
 _NOBODY = 65534
 _COMMON_LABELS = {"app": NAME, "app.kubernetes.io/name": NAME, "app.kubernetes.io/managed-by": FIELD_MANAGER}

@@ -78,7 +78,8 @@ class _Source:
     """Loads the credentials of one context. Its server, CA and proxy stay as they were when the command started."""
 
     def __init__(self, selected: Obj, context: str) -> None:
-        self._selected, self._requested = selected, context
+        self._selected = selected
+        self._requested = context
         # The package stores refreshed OIDC tokens in this copy. The file's refresh token may be valid only once.
         self._user: Obj = copy.deepcopy(selected["user"])
 
@@ -89,7 +90,8 @@ class _Source:
     def reload(self) -> LoginCredential:
         """Run the plugin again, or pick up a new login from the kubeconfig."""
         if (user := self._read_user()) and user != self._selected["user"]:
-            self._selected["user"], self._user = user, copy.deepcopy(user)
+            self._selected["user"] = user
+            self._user = copy.deepcopy(user)
         return _credential(self.load())
 
     def _read_user(self) -> Obj | None:

@@ -22,7 +22,8 @@ def pod_access(*, folder: Path = SERVICE_ACCOUNT_FOLDER) -> Access:
         UserError: this process does not run in a pod, or no ServiceAccount is mounted.
 
     """
-    host, port = os.environ.get("KUBERNETES_SERVICE_HOST", ""), os.environ.get("KUBERNETES_SERVICE_PORT", "")
+    host = os.environ.get("KUBERNETES_SERVICE_HOST", "")
+    port = os.environ.get("KUBERNETES_SERVICE_PORT", "")
     if not host or not port:
         raise UserError(
             "There is no kubeconfig, and this command does not run in a pod.",

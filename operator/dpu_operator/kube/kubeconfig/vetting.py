@@ -56,7 +56,8 @@ def _try_access(text: bytes | str) -> Access | UserError:
 def access_of(raw: bytes) -> Access:
     """Parse and validate a tenant's kubeconfig. Unlike those of `vet`, its exceptions may quote the file."""
     context = kubeconfig.current_context(kubeconfig.read_document(raw))
-    cluster, user = context.cluster, context.user
+    cluster = context.cluster
+    user = context.user
     reject_redacted(cluster, user)
     _check_cluster(cluster)
     _check_user(user)

@@ -21,7 +21,8 @@ INTERVAL = 1200.0
 """Seconds between two dry runs at rest. A tenant's request budget (docs/performance.md) has room for no more."""
 BATCH = 3
 """The most hosts in one test. The status waits for it, so it must not grow with the fleet."""
-_FORBIDDEN, _INVALID = 403, 422
+_FORBIDDEN = 403
+_INVALID = 422
 
 
 class HostRotation:

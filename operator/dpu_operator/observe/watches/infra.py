@@ -111,7 +111,8 @@ class InfraWatches:
             self._labels = {name_of(each): map_at(each, "metadata", "labels") for each in self.nodes}
             self._on_nodes(())
             return
-        name, after = name_of(node), map_at(node, "metadata", "labels")
+        name = name_of(node)
+        after = map_at(node, "metadata", "labels")
         before = self._labels.pop(name, after)
         if self.nodes.get(name).object is not None:
             self._labels[name] = after
@@ -120,7 +121,8 @@ class InfraWatches:
     def _nodes_now(self) -> Nodes:
         if (nodes := self.nodes.objects) is not self._indexed_from:
             self._indexed = self._indexed.updated(nodes, self._since_indexed.changes)
-            self._indexed_from, self._since_indexed = nodes, self.nodes.journal()
+            self._indexed_from = nodes
+            self._since_indexed = self.nodes.journal()
         return self._indexed
 
     def found(self) -> Source:

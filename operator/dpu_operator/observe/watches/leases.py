@@ -23,7 +23,10 @@ class LeasePoller:
     """The Leases in one tenant's namespace. `on_change` is called when one appears, expires or is renewed again."""
 
     def __init__(self, tenant: Cluster, link: LinkGate, namespace: str, *, on_change: Callable[[], None]) -> None:
-        self._tenant, self._link, self._namespace, self._on_change = tenant, link, namespace, on_change
+        self._tenant = tenant
+        self._link = link
+        self._namespace = namespace
+        self._on_change = on_change
         self._task: asyncio.Task[None] | None = None
         self._lock = asyncio.Lock()
         self._needed: tuple[str, ...] = ()
@@ -52,7 +55,8 @@ class LeasePoller:
 
         An account that may not list Leases reads no others.
         """
-        is_new, self._needed = not set(hosts) <= set(self._needed), hosts
+        is_new = not set(hosts) <= set(self._needed)
+        self._needed = hosts
         is_due = is_new or (bool(hosts) and _time() - self._read_at >= MAX_AGE)
         return is_due and await self._read()
 

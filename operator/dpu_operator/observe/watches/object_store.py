@@ -28,7 +28,8 @@ def version_of(obj: Obj) -> str:
 
 def is_older(obj: Obj, than: Obj) -> bool:
     """Return whether `obj` was written before `than`. Non-numeric versions are never older."""
-    mine, other = version_of(obj), version_of(than)
+    mine = version_of(obj)
+    other = version_of(than)
     return mine.isdecimal() and other.isdecimal() and int(mine) < int(other)
 
 
@@ -113,7 +114,10 @@ class ObjectStore:
 
     def clear(self) -> None:
         """Free the objects now. A stopped store is part of reference cycles, which are collected only rarely."""
-        self._objects, self._sizes, self._all, self.visibility = {}, {}, None, Visibility.UNSEEN
+        self._objects = {}
+        self._sizes = {}
+        self._all = None
+        self.visibility = Visibility.UNSEEN
 
     async def run(self) -> None:
         """Follow the source until cancelled."""
@@ -148,7 +152,8 @@ class ObjectStore:
             self._sizes = {key: estimate_memory(obj) for key, obj in fresh.items()}
             self.share.resize(memory=sum(self._sizes.values()), objects=len(fresh))
         same = self.complete and _versions(fresh) == _versions(self._objects)
-        self._objects, self._all = fresh, None
+        self._objects = fresh
+        self._all = None
         for journal in self._journals:
             journal.abandon()
         self.visibility = Visibility.PRESENT
@@ -170,7 +175,8 @@ class ObjectStore:
 
     def _put(self, key: tuple[str, str], obj: Obj | None) -> bool:
         """Store or remove an object. Return whether its content changed."""
-        known, kept = self._objects.get(key), None if obj is None else self._keep(obj)
+        known = self._objects.get(key)
+        kept = None if obj is None else self._keep(obj)
         self._charge(key, kept)
         self._all = None
         if kept is None:

@@ -84,7 +84,8 @@ class PermissionCheck(Generic[N, R]):
         self._stop()
         if subject is None or self._subject is None or subject[0] != self._subject[0]:
             self._result = self._unknown
-        self._subject, self._has_result = subject, False
+        self._subject = subject
+        self._has_result = False
         self.requested_at = asyncio.get_running_loop().time()
         if access is not None and needed is not None:
             self._task = asyncio.create_task(self._run(access, needed), name=f"tenant {access.host} permissions")
@@ -97,9 +98,11 @@ class PermissionCheck(Generic[N, R]):
                 self._result = await self._check(access, needed)
             except ClusterError:
                 # Keep the last result: an outage does not revoke permissions.
-                pause, done = min(2 * pause, AGAIN_CAP), False
+                pause = min(2 * pause, AGAIN_CAP)
+                done = False
             else:
-                pause, done = AGAIN, self._result.complete
+                pause = AGAIN
+                done = self._result.complete
             self._notify(changed=self._result != before)
             if not done:
                 await asyncio.sleep(pause)
@@ -120,5 +123,6 @@ class PermissionCheck(Generic[N, R]):
             self._task = None
 
     async def close(self) -> None:
-        task, self._task = self._task, None
+        task = self._task
+        self._task = None
         await cancel_and_wait(task)

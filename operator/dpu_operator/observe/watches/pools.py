@@ -67,7 +67,8 @@ class MachineConfigPools:
 
         The main watch sees only objects with our label. A foreign one gets its own watch, to notice its deletion.
         """
-        ref, own = Ref(MACHINE_CONFIG, None, name), self.machine_configs.get(name).object
+        ref = Ref(MACHINE_CONFIG, None, name)
+        own = self.machine_configs.get(name).object
         found = Listing((own,), Visibility.PRESENT) if own else self._foreign.found()[ref]
         now = time.monotonic()
         if found.visibility is Visibility.UNSEEN:

@@ -243,7 +243,8 @@ class ResourceWatches:
     async def _suspend(self) -> None:
         """Close the tenant's watches and free its objects. Without them, a plan keeps everything as it is."""
         await self.close_tenant()
-        self._before, self._violation = _suspended(self._violation), ""
+        self._before = _suspended(self._violation)
+        self._violation = ""
         self._suspended_until = self._time() + SUSPENSION
 
     @property
@@ -252,7 +253,9 @@ class ResourceWatches:
 
     def _start_tenant(self, access: Access | None) -> None:
         if access:
-            self._last_access, self._suspended_until, self.suspended_for = access, 0.0, 0.0
+            self._last_access = access
+            self._suspended_until = 0.0
+            self.suspended_for = 0.0
             client = self._controller.tenant_client(access, self._over_budget)
             self.tenant = TenantWatches(access, client, namespace=self._tenant_namespace, on_change=self._on_tenant)
             self._tenant_since = self._time()
@@ -318,7 +321,8 @@ class ResourceWatches:
             to_report: also wait for responses that affect only the status.
 
         """
-        now, listed = self._time(), self._controller.infra.link.listed
+        now = self._time()
+        listed = self._controller.infra.link.listed
         if not self._infra_settled:
             return max(0.0, SYNC_TIMEOUT - (now - max(self._since, listed)))
         tenant = self.tenant
@@ -348,7 +352,8 @@ class ResourceWatches:
 
     def dpus_access(self) -> Access | None:
         """Return the DPUs' account at the operator's address of the tenant. Theirs may be unreachable from here."""
-        client, own = self.verified_client, self._node_reading().access
+        client = self.verified_client
+        own = self._node_reading().access
         if client is None or own is None:
             return None
         return dataclasses.replace(
@@ -408,7 +413,8 @@ class ResourceWatches:
             list_gates: read the drain gates from the API server, because a watch can be several seconds behind.
 
         """
-        controller, config = self._controller, self.config
+        controller = self._controller
+        config = self.config
         self._watch_gates()
         machine_configs = await controller.infra.machine_configs(config["spec"]["poolName"])
         gates = await self._list_gates() if list_gates else {}
@@ -443,7 +449,8 @@ class ResourceWatches:
 
     async def _list_gates(self) -> dict[Ref, clusters.Listing]:
         """List the drain gates' controllers, then their pods. A denied list is omitted, so that its watch is used."""
-        cluster, space = self._controller.cluster, self.config["metadata"]["namespace"]
+        cluster = self._controller.cluster
+        space = self.config["metadata"]["namespace"]
         found = {ref: await once.listed(cluster, ref) for ref in (Ref(kind, space, "") for kind in GATE_KINDS)}
         found[Ref(POD, space, GATE_SELECTOR)] = await once.listed(cluster, Ref(POD, space, ""), labels=GATE_SELECTOR)
         return {ref: listing for ref, listing in found.items() if listing.visibility is Visibility.PRESENT}
@@ -498,7 +505,8 @@ class ResourceWatches:
         for check in checks:
             check.want(None, None)
         if (tenant := self.tenant) is not None:
-            self._before, self.tenant = self.tenant_cluster(), None
+            self._before = self.tenant_cluster()
+            self.tenant = None
             await tenant.close()
 
     async def close(self) -> None:

@@ -33,14 +33,18 @@ class RunningConfigurations:
 
     def of(self, pool: Obj) -> list[str]:
         """Return the sorted names of the configs that the pool's machines run."""
-        selector, known = map_at(pool, "spec", "nodeSelector"), self._pools.get(name_of(pool))
+        selector = map_at(pool, "spec", "nodeSelector")
+        known = self._pools.get(name_of(pool))
         if known and known.selector == selector and (changes := known.since.changes) is not None:
-            members, machines = known.members, known.machines
+            members = known.members
+            machines = known.machines
             before = _members(selector, (change.before for change in changes))
             after = _members(selector, (change.after for change in changes))
         else:
-            members, machines = set(), Counter()
-            before, after = {}, _members(selector, pool_state.members(pool, self._nodes()))
+            members = set()
+            machines = Counter()
+            before = {}
+            after = _members(selector, pool_state.members(pool, self._nodes()))
         members.difference_update(before)
         members.update(after)
         machines = machines + Counter(after.values()) - Counter(before.values())

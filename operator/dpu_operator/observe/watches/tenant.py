@@ -135,7 +135,8 @@ class TenantWatches:
                 source[ref] = Listing((), found.visibility)
         # There is one for each host, and they seldom change.
         if (cards := source.pop(_CARDS, Listing()).objects) is not self._cards:
-            self._cards, self._card_macs = cards, card_macs(cards)
+            self._cards = cards
+            self._card_macs = card_macs(cards)
         seen = clusters.tenant_cluster(source, namespace=self.namespace, credential=credential, link=self.link)
         return dataclasses.replace(
             seen,
@@ -153,7 +154,8 @@ class TenantWatches:
         if not self.attachments.complete:
             return () if self.attachments.visibility is Visibility.UNSERVED else None
         if (attachments := self.attachments.objects) is not self._attachments:
-            self._attachments, self._networks = attachments, networks.ovn_networks(attachments)
+            self._attachments = attachments
+            self._networks = networks.ovn_networks(attachments)
         return self._networks
 
     async def close(self) -> None:

@@ -43,12 +43,15 @@ class Evaluation(NamedTuple):
 
 def evaluate(situation: Situation) -> Evaluation:
     """Evaluate the conditions about the whole pool, then the records, then the conditions that summarize records."""
-    infra, tenant, maintenance = situation.infra, situation.tenant, situation.maintenance
+    infra = situation.infra
+    tenant = situation.tenant
+    maintenance = situation.maintenance
     of_pool = (
         machine_config_applied.condition(infra, situation.delivery, situation.delivery_problem),
         ovnkube_ready.condition(situation),
     )
-    missing_gates, in_progress = _missing_gates(situation), _drains(situation)
+    missing_gates = _missing_gates(situation)
+    in_progress = _drains(situation)
     findings = _findings(situation, missing_gates | in_progress)
     health = records.evaluate(
         infra,
@@ -89,7 +92,8 @@ def evaluate(situation: Situation) -> Evaluation:
 
 
 def _missing_gates(situation: Situation) -> dict[str, Fact]:
-    infra, maintenance = situation.infra, situation.maintenance
+    infra = situation.infra
+    maintenance = situation.maintenance
     if maintenance is None or drain_gate_ready.never_drained(situation.members):
         return {}
     overdue = summary.is_overdue(drain_gate_ready.TYPE, Truth.FALSE, infra.conditions, infra.now)

@@ -28,7 +28,8 @@ def condition(tenant: TenantCluster, facts: Iterable[Fact]) -> Condition:
         return Condition(TYPE, Truth.FALSE, Reason.DRAIN_NOT_PERMITTED, f"{message} {override}".strip())
     if not facts:
         return Condition(TYPE, Truth.TRUE, Reason.NO_DRAIN, "No DPU is about to go down.")
-    first, reason = facts[0], known_reason(facts[0].reason)
+    first = facts[0]
+    reason = known_reason(facts[0].reason)
     if reason.course is Course.HEALTHY:
         return Condition(TYPE, Truth.TRUE, reason, first.message)
     others = sum(fact.reason == reason for fact in facts) - 1

@@ -21,7 +21,8 @@ def condition(infra: InfraCluster, records: Evaluated[Health]) -> Condition:
     if not facts:
         message = "The pool has no DPU to configure. Label the DPUs' nodes to match its nodeSelector."
         return Condition(TYPE, Truth.FALSE, Reason.NO_MACHINES, message)
-    pending, total = [fact for fact in facts if fact.reason != Reason.READY], pool_state.size(infra)
+    pending = [fact for fact in facts if fact.reason != Reason.READY]
+    total = pool_state.size(infra)
     if not pending:
         all_of_them = f"All {total} DPUs report that they are configured."
         message = "The DPU reports that it is configured." if total == 1 else all_of_them

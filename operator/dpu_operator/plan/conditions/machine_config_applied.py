@@ -31,7 +31,8 @@ def condition(infra: InfraCluster, delivery: Obj | None, problem: Problem | None
     """
     if infra.delivery == DAEMON_SET:
         return _by_daemon_set(infra, delivery, problem)
-    pool, unusable = infra.pool.object, pool_problem(infra)
+    pool = infra.pool.object
+    unusable = pool_problem(infra)
     if unusable or pool is None:
         return unusable or _unknown(Reason.NOT_OBSERVED_YET, "The pool has not been read yet. Wait a moment.")
     if delivery is None:
@@ -99,10 +100,8 @@ def pool_problem(infra: InfraCluster) -> Condition | None:
             Reason.POOL_INVALID,
             f"MachineConfigPool {name} has no nodeSelector, so it has no machines. Add one that the DPUs' nodes match.",
         )
-    selector, remedy = (
-        spec.get("machineConfigSelector"),
-        f"Set its machineConfigSelector to {ROLE_LABEL} In [worker, {name}].",
-    )
+    selector = spec.get("machineConfigSelector")
+    remedy = f"Set its machineConfigSelector to {ROLE_LABEL} In [worker, {name}]."
     if not pool_state.selects(selector, {ROLE_LABEL: "worker"}):
         return _false(
             Reason.POOL_INVALID,
@@ -161,7 +160,9 @@ def _check_written(infra: InfraCluster, desired: Obj) -> Condition | None:
 
 def _check_rendered(infra: InfraCluster, pool: Obj, desired: Obj) -> Condition | None:
     """Return a condition if the pool's rendered MachineConfig does not include ours."""
-    name, ours, target = name_of(pool), name_of(desired), pool_state.target(pool)
+    name = name_of(pool)
+    ours = name_of(desired)
+    target = pool_state.target(pool)
     if failed := not_rendered(pool):
         return failed
     if ours not in pool_state.sources(pool, "spec"):
@@ -211,7 +212,9 @@ def not_built(pool: Obj) -> Condition | None:
 
 def _check_rollout(infra: InfraCluster, pool: Obj) -> Condition:
     """Report whether every machine runs the pool's rendered MachineConfig, which is known to include ours."""
-    name, target, progress = name_of(pool), pool_state.target(pool), pool_state.progress(infra, pool)
+    name = name_of(pool)
+    target = pool_state.target(pool)
+    progress = pool_state.progress(infra, pool)
     if not progress.total:
         return _false(
             Reason.NO_MACHINES, f"Pool {name} has no machines. Label the DPUs' nodes to match its nodeSelector."

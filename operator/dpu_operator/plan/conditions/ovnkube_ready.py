@@ -36,7 +36,8 @@ OPERAND_REASONS = (
 
 def condition(situation: Situation) -> Condition:
     """Report why the DaemonSet does not exist, or else the state of its pods."""
-    infra, ref = situation.infra, daemon_set_ref(situation.infra.namespace)
+    infra = situation.infra
+    ref = daemon_set_ref(situation.infra.namespace)
     result = of_daemon_set(
         infra, ref, situation.desired.get(ref),
         problem=problem_of(situation.wanted.problems),
@@ -104,7 +105,8 @@ def of_daemon_set(
         follow: text that explains when a rollout in progress continues.
 
     """
-    live, name = infra.live.get(ref), ref.name
+    live = infra.live.get(ref)
+    name = ref.name
     if live is None and not infra.live_complete:
         return _ready(Truth.UNKNOWN, Reason.NOT_OBSERVED_YET, f"DaemonSet {name} has not been read yet. Wait a moment.")
     conflicts = [f"DaemonSet {name_of(live)}"] if live is not None and not is_ours(live, infra.owner) else []
@@ -147,7 +149,8 @@ def _count(live: Obj | None, field: str) -> int:
 
 def _check_pods(live: Obj, waits: Sequence[UnreadyDpu], follow: str) -> Condition:
     name = name_of(live)
-    wanted, updated = _count(live, "desiredNumberScheduled"), _count(live, "updatedNumberScheduled")
+    wanted = _count(live, "desiredNumberScheduled")
+    updated = _count(live, "updatedNumberScheduled")
     ready = _count_ready(live, waits)
     if updated < wanted and (stopped := _check_stopped(live, waits)):
         return stopped
@@ -193,7 +196,8 @@ def _check_stopped(live: Obj, waits: Sequence[UnreadyDpu]) -> Condition | None:
     if len(stuck) < (1 if rollout.is_held(live) else rollout.max_unavailable_pods(live)):
         return None
     names = listed([wait.dpu for wait in stuck])
-    updated, wanted = _count(live, "updatedNumberScheduled"), _count(live, "desiredNumberScheduled")
+    updated = _count(live, "updatedNumberScheduled")
+    wanted = _count(live, "desiredNumberScheduled")
     verb = "does" if len(stuck) == 1 else "do"
     what = f"The rollout has stopped at {updated} of {wanted} DPUs, since {names} {verb} not come back"
     first = stuck[0]

@@ -45,7 +45,9 @@ def removal(infra: InfraCluster) -> RemovalProgress:
         return RemovalProgress(
             done=True, message=f"{agent_daemonset.ref_of(infra)} is deleted with this OVNKubeConfig."
         )
-    ref, pool, live = ref_of(infra), infra.pool.object, infra.live.get(ref_of(infra))
+    ref = ref_of(infra)
+    pool = infra.pool.object
+    live = infra.live.get(ref_of(infra))
     if conflict(infra) is not None or (live is not None and not is_ours(live, infra.owner)):
         return RemovalProgress(done=True, message=f"{ref} does not belong to this OVNKubeConfig, so it is kept.")
     if live is not None:
@@ -98,13 +100,16 @@ def gates_wait(deletions: Sequence[Delete], opened: Sequence[Patch]) -> str:
 
 
 def _skip_hint(infra: InfraCluster) -> str:
-    name, space = infra.name, infra.namespace
+    name = infra.name
+    space = infra.namespace
     annotate = f"oc annotate ovnkubeconfig {quoted(name)} -n {quoted(space)} {SKIP_WAIT_ANNOTATION}=true"
     return f" To skip the wait: `{annotate}`."
 
 
 def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> RemovalProgress:
-    name, ours, skip_hint = name_of(pool), machine_config_name(pool_name(infra.config)), _skip_hint(infra)
+    name = name_of(pool)
+    ours = machine_config_name(pool_name(infra.config))
+    skip_hint = _skip_hint(infra)
     if ours in pool_state.sources(pool, "spec"):
         failed = pool_state.condition(pool, "RenderDegraded")
         why = f" It cannot be rendered: {pool_state.quotable(failed.get('message'))}." if failed else ""
@@ -116,7 +121,8 @@ def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> RemovalProgress:
         f"{progress.total - progress.done} of {progress.total} machines of pool {name} still run the MachineConfig "
         f"{ours}"
     )
-    degraded, pause = pool_state.stuck_machine(infra, pool), pool_state.paused(pool)
+    degraded = pool_state.stuck_machine(infra, pool)
+    pause = pool_state.paused(pool)
     if degraded:
         return _wait(f"{so_far}. {degraded}{skip_hint}")
     if pause:

@@ -67,7 +67,8 @@ def summary(
 def with_condition(conditions: Sequence[Condition], added: Condition) -> tuple[Condition, ...]:
     """Insert a condition that has no grace period before the summary, and update the summary for it."""
     overall = {each.type: each for each in conditions if each.type in TYPES}
-    course, message = added.reason.course if is_failing(added) else None, f"{added.type}: {added.message}"
+    course = added.reason.course if is_failing(added) else None
+    message = f"{added.type}: {added.message}"
     if course is Course.TRANSIENT:
         overall["Progressing"] = Condition("Progressing", Truth.TRUE, added.reason, message)
     elif course is Course.PERSISTENT and overall["Degraded"].reason in (Reason.AS_EXPECTED, *WARNINGS):
@@ -187,6 +188,7 @@ def _unless_cut_off(available: Condition, records: Evaluated[Health]) -> Conditi
 def _first_of(kind: str, found: Sequence[Condition], otherwise: Reason, message: str) -> Condition:
     if not found:
         return Condition(kind, Truth.FALSE, otherwise, message)
-    first, others = found[0], [c.type for c in found[1:]]
+    first = found[0]
+    others = [c.type for c in found[1:]]
     also = f" See also {', '.join(others)}." if others else ""
     return Condition(kind, Truth.TRUE, first.reason, f"{first.type}: {first.message}{also}")

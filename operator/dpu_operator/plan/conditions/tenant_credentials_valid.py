@@ -173,7 +173,8 @@ def _check_withdrawn(infra: InfraCluster, tenant: TenantCluster) -> Condition | 
 
 def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
     """Return a condition if the DPUs' kubeconfig is known to lack a permission that it needs."""
-    allowed, own = infra.dpu_permissions, text_at(infra.spec, "nodeKubeConfigFile")
+    allowed = infra.dpu_permissions
+    own = text_at(infra.spec, "nodeKubeConfigFile")
     secret = f"Secret {infra.namespace}/{own or text_at(infra.spec, 'kubeConfigFile')}"
 
     def remedy(command: str) -> str:

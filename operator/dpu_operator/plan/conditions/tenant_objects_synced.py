@@ -33,7 +33,8 @@ def condition(situation: Situation) -> Condition:
         return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_OBSERVED_YET, message)
     late: list[str] = []
     for ref in situation.copies:
-        copy, live = situation.desired[ref], infra.live.get(ref)
+        copy = situation.desired[ref]
+        live = infra.live.get(ref)
         what = f"{copy['kind']} {name_of(copy)}"
         if live is not None and not is_ours(live, infra.owner):
             message = (

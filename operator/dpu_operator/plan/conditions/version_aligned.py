@@ -13,7 +13,9 @@ TYPE = "VersionAligned"
 
 def condition(situation: Situation) -> Condition:
     """Compare the release of ovnkube on the DPUs with the tenant's."""
-    image, detection, following = situation.image, situation.detection, situation.following
+    image = situation.image
+    detection = situation.detection
+    following = situation.following
     tenant_version = detection.version if detection.settled else ""
     image_version = image.version if image.image else ""
     message = "" if image.matched and not image.reason else image.message
@@ -58,7 +60,8 @@ def condition(situation: Situation) -> Condition:
 
 def _behind(situation: Situation) -> tuple[str, ...]:
     """Return the DPUs that do not run the chosen image yet."""
-    live, pods = situation.daemon_set, situation.infra.pods
+    live = situation.daemon_set
+    pods = situation.infra.pods
     if live is None or not situation.image.image:
         return ()
     return rollout.behind(pods, current=waiting.current_pods(live, pods), image=situation.image.image)

@@ -56,9 +56,11 @@ def conflict_problem(infra: InfraCluster) -> str:
     if first is None:
         return ""
     if pool_name(first) == pool_name(infra.config):
-        where, remedy = f"uses the pool {pool_name(first)}", "Recreate this OVNKubeConfig with another pool"
+        where = f"uses the pool {pool_name(first)}"
+        remedy = "Recreate this OVNKubeConfig with another pool"
     else:
-        where, remedy = "is in the same namespace", "Put each OVNKubeConfig into its own namespace"
+        where = "is in the same namespace"
+        remedy = "Put each OVNKubeConfig into its own namespace"
     return (
         f"OVNKubeConfig {full_name(first)} {where} and takes precedence, so this one is ignored. "
         f"{remedy}, or delete one of the two."

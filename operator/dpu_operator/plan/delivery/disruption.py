@@ -78,7 +78,8 @@ def _running(infra: InfraCluster, pool: Obj) -> dict[str, Obj]:
 
 def _changed(old: Obj, new: Obj) -> Iterator[str]:
     """Yield what differs between two MachineConfigs, as "field NAME", "file PATH", "unit NAME" or "keys"."""
-    before, after = map_at(old, "spec"), map_at(new, "spec")
+    before = map_at(old, "spec")
+    after = map_at(new, "spec")
     yield from (f"field {key}" for key in _ALWAYS_REBOOT if (before.get(key) or None) != (after.get(key) or None))
     for what, path, key in (("file", ("storage", "files"), "path"), ("unit", ("systemd", "units"), "name")):
         there = {text_at(each, key): each for each in list_at(before, "config", *path)}
@@ -111,7 +112,8 @@ def _outcome(part: str, policies: Obj) -> Impact:
     if kind == "file":
         policy = _closest(name, list_at(policies, "files"))
     else:
-        kind, name = "unit", name.partition(".d/")[0]  # a drop-in is a change of its unit
+        kind = "unit"
+        name = name.partition(".d/")[0]  # a drop-in is a change of its unit
         policy = next((each for each in list_at(policies, "units") if text_at(each, "name") == name), None)
     if policy is None:
         return Impact(Effect.REBOOTED, f"no NodeDisruptionPolicy covers {kind} {name}")

@@ -80,7 +80,9 @@ def _members(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[Obj, ...]:
     chosen = (node for node in _candidates(selector, indexed(nodes)) if selects(selector, labels_of(node)))
     found = tuple(sorted(chosen, key=name_of))
     if isinstance(nodes, tuple):
-        _newest.pool, _newest.nodes, _newest.members = pool, nodes, found
+        _newest.pool = pool
+        _newest.nodes = nodes
+        _newest.members = found
     return found
 
 
@@ -148,7 +150,8 @@ def cleared(infra: InfraCluster, pool: Obj, machine_config: str) -> PoolProgress
     """
     if infra.nodes_visibility is not Visibility.PRESENT:
         return progress(infra, pool)
-    nodes, clean = members(pool, infra.nodes), cleared_names(infra, pool, machine_config)
+    nodes = members(pool, infra.nodes)
+    clean = cleared_names(infra, pool, machine_config)
     return _progress(size(infra), [node for node in nodes if name_of(node) not in clean])
 
 
@@ -275,7 +278,8 @@ def uncounted(infra: InfraCluster, pool: Obj) -> str:
 
 def _uncounted(infra: InfraCluster, pool: Obj) -> str:
     """Return a phrase with the number of ignored nodes, or an empty string if there are none or it is unknown."""
-    status, selected = map_at(pool, "status"), size(infra)
+    status = map_at(pool, "status")
+    selected = size(infra)
     counted = int(status.get("machineCount") or 0)
     current = int(status.get("observedGeneration") or 0) >= int(pool["metadata"].get("generation") or 0)
     if not current or "machineCount" not in status or counted >= selected:

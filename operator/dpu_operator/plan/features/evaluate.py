@@ -58,7 +58,8 @@ class Features:
 
 def evaluate(facts: Facts, minor: Minor | None) -> Features:
     """Return the tenant's features with their verdicts in a release, or none if the release is unknown."""
-    used, unchecked = [], []
+    used = []
+    unchecked = []
     for feature in FEATURES:
         if minor is None or feature.detect is None or (support := feature.at(minor)) is None:
             continue

@@ -35,7 +35,8 @@ def of_host(dpu: Obj | None, host: Obj | None, now: dt.datetime) -> Capacity:
 
 def by_dpu(infra: InfraCluster, tenant: TenantCluster, hosts: Mapping[str, str]) -> dict[str, Capacity]:
     """Return the capacity of each DPU's host. `hosts` has their names."""
-    dpus, nodes = indexed(infra.nodes), {name_of(node): node for node in tenant.nodes}
+    dpus = indexed(infra.nodes)
+    nodes = {name_of(node): node for node in tenant.nodes}
     return {dpu: of_host(dpus.named(dpu), nodes.get(host), infra.now) for dpu, host in hosts.items()}
 
 
@@ -44,5 +45,6 @@ def spare(hosts: Collection[Capacity]) -> int | None:
 
     The pods of DaemonSets count too, although they stay. So a shortage shows a little early.
     """
-    used, totals = [each.used or 0 for each in hosts], [each.total or 0 for each in hosts]
+    used = [each.used or 0 for each in hosts]
+    totals = [each.total or 0 for each in hosts]
     return sum(totals) - max(totals) - sum(used) if hosts and not any(None in each for each in hosts) else None

@@ -128,7 +128,8 @@ def _blocked(
 
 
 def _proceeding(case: Case, queued: Case | None, budget: Budget, now: dt.datetime) -> Fact | None:
-    dpu, host = case.dpu.name, case.dpu.host
+    dpu = case.dpu.name
+    host = case.dpu.host
     if case.stage in _DRAINING:
         message = f"{dpu} is about to go down, and its host {host} is being drained."
         if (end := _deadline(case, NAMING_DELAY)) and end <= now:

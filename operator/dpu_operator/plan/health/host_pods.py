@@ -44,7 +44,8 @@ def not_observable(reboots: Reboots | None) -> Fact | None:
         message = "The tenant's kubeconfig may not read pods, so none is recreated."
         return Fact(Subject.PODS, State.UNKNOWN, message, Reason.DRAIN_NOT_PERMITTED, GRANT_EVICTIONS)
     if not reboots.reported:
-        message, remedy = "No agent has reported when its DPU booted.", "Wait for the agents, or upgrade them."
+        message = "No agent has reported when its DPU booted."
+        remedy = "Wait for the agents, or upgrade them."
         return Fact(Subject.PODS, State.UNKNOWN, message, Reason.NOT_OBSERVED_YET, remedy)
     return None
 
@@ -97,9 +98,11 @@ def _lost(host: Rebooted, tenant: TenantCluster, reboots: Reboots) -> Fact:
     if not host.serves:
         message = f"{loss} They can be recreated once {dpu} serves its host again."
         return Fact(Subject.PODS, State.CHANGING, message, Reason.WAITING_FOR_DPU)
-    reason, obstacle = Reason.NETWORK_LOST, ""
+    reason = Reason.NETWORK_LOST
+    obstacle = ""
     if reboots.recreate and EVICT in (tenant.drain_permissions.missing or ()):
-        reason, obstacle = Reason.DRAIN_NOT_PERMITTED, f"The operator may not evict them. {GRANT_EVICTIONS}"
+        reason = Reason.DRAIN_NOT_PERMITTED
+        obstacle = f"The operator may not evict them. {GRANT_EVICTIONS}"
     elif reboots.recreate and not (obstacle := _eviction_obstacle(host, tenant)):
         return Fact(Subject.PODS, State.CHANGING, f"{loss} The operator recreates them.", Reason.RECREATING_PODS)
     return Fact(Subject.PODS, State.UNHEALTHY, f"{loss} {obstacle}".strip(), reason, _remedy(host.lost))

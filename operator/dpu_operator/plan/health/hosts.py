@@ -51,7 +51,9 @@ class Hosts:
     """The tenant's nodes, and the DPU mapping that refers to them."""
 
     def __init__(self, tenant: TenantCluster, mapping: NodeMapping, now: dt.datetime) -> None:
-        self._tenant, self._mapping, self._now = tenant, mapping, now
+        self._tenant = tenant
+        self._mapping = mapping
+        self._now = now
         self._nodes = {name_of(node): node for node in tenant.nodes}
         self._label = text_at(dpu_host_label(tenant), "key")
         self._supports_hosts_command = supports_hosts_command(tenant)
@@ -86,20 +88,23 @@ class Hosts:
 
     def excuse(self, waits: Iterable[UnreadyDpu]) -> tuple[UnreadyDpu, ...]:
         """Mark the unready DPUs whose host is not handed over yet as waiting instead of failing, and sort them last."""
-        own, excused = [], []
+        own = []
+        excused = []
         for wait in waits:
             in_transition = wait.reason is not Reason.OVN_KUBE_FAILING and self.transition(wait.host)
             if not (in_transition or self.awaits_hand_over(wait.dpu)):
                 own.append(wait)
                 continue
             what = f"ovnkube waits for the hand-over of {self.name(wait.dpu)}"
-            reason, remedy = Reason.WAITING_FOR_HAND_OVER, "It starts when that is complete"
+            reason = Reason.WAITING_FOR_HAND_OVER
+            remedy = "It starts when that is complete"
             excused.append(dataclasses.replace(wait, reason=reason, what=what, remedy=remedy, late=False))
         return (*own, *sorted(excused, key=lambda wait: wait.dpu))
 
     def fact(self, host: str, dpu: Obj) -> Fact:
         """Return the state of a host in the tenant. `dpu` is its DPU's Node, or empty if it has none."""
-        node, link = self._nodes.get(host), self._tenant.link
+        node = self._nodes.get(host)
+        link = self._tenant.link
         if link.state is not LinkState.UP or node is None:
             why = link.message or (f"node {host} was not found in the tenant." if host else "no host is known.")
             return Fact(Subject.HOST, State.UNKNOWN, f"The state of the host is unknown: {why}", Reason.HOST_NOT_KNOWN)
@@ -122,7 +127,8 @@ class Hosts:
     def transition(self, host: str) -> str:
         """Return `hand-over` or `take-back` if the host is half way through one, otherwise an empty string."""
         node = self._nodes.get(host, {})
-        progress, labels = text_at(node, "metadata", "annotations", PROGRESS), labels_of(node) if node else {}
+        progress = text_at(node, "metadata", "annotations", PROGRESS)
+        labels = labels_of(node) if node else {}
         if progress == HostProgress.TAKING_BACK:
             return "take-back"
         # Earlier releases left no annotation. A node in the hosts' pool has no Open vSwitch of its own.
@@ -130,7 +136,8 @@ class Hosts:
         return "hand-over" if unfinished else ""
 
     def _in_transition(self, node: Obj, direction: str) -> Fact:
-        host, is_down = name_of(node), serving.is_not_ready(node)
+        host = name_of(node)
+        is_down = serving.is_not_ready(node)
         message = f"Node {host} is half way through its {direction}{', and has no network' if is_down else ''}."
         remedy = f"Unless it is still running, run {hosts_command(direction, host)} again."
         if mover := text_at(node, "metadata", "annotations", MOVED_BY):
@@ -183,7 +190,8 @@ def _not_ready_remedy(node: Obj, dpu: Obj) -> str:
 
 def failed_verification(node: Obj) -> Fact | None:
     """Return the fact for a host whose hand-over has stopped at its verification, or None."""
-    host, checks = name_of(node), text_at(node, "metadata", "annotations", FAILED_CHECKS)
+    host = name_of(node)
+    checks = text_at(node, "metadata", "annotations", FAILED_CHECKS)
     if not checks or text_at(node, "metadata", "annotations", PROGRESS) != HostProgress.HANDING_OVER:
         return None
     message = f"Node {host} failed its verification ({quotable(checks)})."
@@ -235,7 +243,8 @@ class Mapped(NamedTuple):
 
 
 def mapped_in_tenant(config: Obj) -> Mapped:
-    server, dpus = text_at(config, "status", "tenantServer"), dig(config, "status", "dpus", "mapped") or 0
+    server = text_at(config, "status", "tenantServer")
+    dpus = dig(config, "status", "dpus", "mapped") or 0
     return Mapped(recorded_id(config), server, dpus)
 
 

@@ -91,8 +91,12 @@ class _Evaluator:
         services: Services,
     ) -> None:
         self._services = services
-        self._infra, self._tenant, self._mapping, self._findings = infra, tenant, mapping, findings
-        self._applied, self._daemon_set = conditions.get("MachineConfigApplied"), conditions.get("OvnKubeReady")
+        self._infra = infra
+        self._tenant = tenant
+        self._mapping = mapping
+        self._findings = findings
+        self._applied = conditions.get("MachineConfigApplied")
+        self._daemon_set = conditions.get("OvnKubeReady")
         self._hosts = Hosts(tenant, mapping, infra.now)
         self._host_ovnkubes = HostOvnKubes(tenant, infra.now)
         self._live_daemon_set = infra.live.get(daemon_set_ref(infra.namespace), {})
@@ -167,7 +171,9 @@ class _Evaluator:
         return transient(fact, ready_deadline(node, GRACE_PERIOD), self._infra.now)
 
     def _configuration(self, node: Obj, drain: Fact | None) -> Fact:
-        dpu, applied, subject = name_of(node), self._applied, Subject.CONFIGURATION
+        dpu = name_of(node)
+        applied = self._applied
+        subject = Subject.CONFIGURATION
         if trouble := pool_state.trouble(node):
             # The machine-config-daemon gives up when a drain takes an hour. The drain is the cause then.
             state = State.WAITING if drain and _blocks_drain(drain) else State.UNHEALTHY
@@ -207,7 +213,9 @@ class _Evaluator:
         return Fact(Subject.AGENT, state, f"{dpu}: {message}.", reason, HOST_REMEDIES[reason])
 
     def _ovnkube(self, dpu: str) -> Fact:
-        pod, subject, namespace = self._pods.get(dpu), Subject.OVNKUBE, self._infra.namespace
+        pod = self._pods.get(dpu)
+        subject = Subject.OVNKUBE
+        namespace = self._infra.namespace
         if self._infra.pods_visibility is not Visibility.PRESENT:
             return Fact(subject, State.UNKNOWN, "The pods could not be read.", Reason.NOT_OBSERVED_YET)
         if pod is None:

@@ -139,7 +139,8 @@ def evaluate(
     image = gate.image_of(infra)
     dpus: list[DrainedDpu] = []
     for node, report in zip(members, reports, strict=True):
-        name, assigned = name_of(node), current.get(name_of(node))
+        name = name_of(node)
+        assigned = current.get(name_of(node))
         host = held.get(name) or (assigned.before or assigned.tenant_node if assigned else "") or mapped.get(name, "")
         if name in retired:
             dpus.append(DrainedDpu(name, host, serves=_may_reopen(services.get(host))))

@@ -72,7 +72,8 @@ def _removal_can_drain(infra: InfraCluster) -> bool:
 
 def retired(infra: InfraCluster) -> frozenset[str]:
     """Return the DPUs that have rebooted without the deleted MachineConfig. The others still serve their hosts."""
-    pool, ours = infra.pool.object, machine_config_name(pool_name(infra.config))
+    pool = infra.pool.object
+    ours = machine_config_name(pool_name(infra.config))
     if not infra.deleting or pool is None or not infra.live_complete or ref_of(infra) in infra.live:
         return frozenset()
     return frozenset() if ours in pool_state.sources(pool, "spec") else pool_state.cleared_names(infra, pool, ours)

@@ -24,7 +24,8 @@ def pods_to_evict(pods: Iterable[Obj], host: Obj, *, since: dt.datetime | None =
     kubelet would finish them, and pods that have arrived despite the cordon, because they would return after each
     eviction. `since` is the time of the cordon, if the operator did not set it.
     """
-    ready, since = is_ready(host), since or drained_since(host)
+    ready = is_ready(host)
+    since = since or drained_since(host)
     evictable = (pod for pod in pods if _is_evictable(pod) and (ready or not is_terminating(pod)))
     return tuple(pod for pod in evictable if not _came_later(pod, host, since))
 

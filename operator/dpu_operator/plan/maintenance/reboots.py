@@ -101,7 +101,9 @@ def evaluate(
     finds_port = (minor_of(release) or _FINDS_PORT) >= _FINDS_PORT
     found = []
     for node in members:
-        name, report, host = name_of(node), reports[name_of(node)], nodes.get(mapped.get(name_of(node), ""))
+        name = name_of(node)
+        report = reports[name_of(node)]
+        host = nodes.get(mapped.get(name_of(node), ""))
         if report is None or host is None or not is_unchecked(node):
             continue
         if booted := _booted(report, infra.now):

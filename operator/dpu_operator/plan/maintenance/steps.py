@@ -107,11 +107,16 @@ def _on_agent(node: Obj, now: dt.datetime, *, may: bool = False, empty: str = ""
     if may:
         if permission == boot:
             return
-        value, why = boot, "Its agent may apply the pending change."
+        value = boot
+        why = "Its agent may apply the pending change."
     elif permission and not permission.startswith(_ENDED):
-        value, why, empty = _ENDED + _revocation_time(node, now), "Its agent may no longer disrupt the host.", ""
+        value = _ENDED + _revocation_time(node, now)
+        why = "Its agent may no longer disrupt the host."
+        empty = ""
     elif permission and _knows_of_revocation(node, permission, now):
-        value, why, empty = None, "Its agent knows that it may no longer disrupt the host.", ""
+        value = None
+        why = "Its agent knows that it may no longer disrupt the host."
+        empty = ""
     else:
         return
     body = {"metadata": {"annotations": {node_report.HOST_DRAINED: value}}}
@@ -187,7 +192,8 @@ def _hold(infra: InfraCluster, host: Obj, dpu: str, budget: Budget) -> HostStep:
     }
     labels = {}
     if REMEDIATION not in map_at(host, "metadata", "labels"):
-        marks[EXCLUDED], labels[REMEDIATION] = "true", "true"
+        marks[EXCLUDED] = "true"
+        labels[REMEDIATION] = "true"
     body = {"metadata": _same(host) | {"annotations": marks, "labels": labels}, "spec": {"unschedulable": True}}
     why = f"Draining the node because its DPU {dpu} is about to go down."
     note = _note(host, Reason.HOST_DRAINING, why)
@@ -230,10 +236,8 @@ def _maintainer(
 
 def _is_at_work(maintenance: Obj, now: dt.datetime) -> bool:
     """Return whether a NodeMaintenance is in progress, or may still start."""
-    phase, made = (
-        text_at(maintenance, "status", "phase"),
-        parse_time(text_at(maintenance, "metadata", "creationTimestamp")),
-    )
+    phase = text_at(maintenance, "status", "phase")
+    made = parse_time(text_at(maintenance, "metadata", "creationTimestamp"))
     if not phase and made:
         return now - made < MAINTENANCE_TIMEOUT
     return phase not in ("Succeeded", "Failed")
@@ -242,17 +246,16 @@ def _is_at_work(maintenance: Obj, now: dt.datetime) -> bool:
 def restore_all_hosts(owner: str, nodes: Iterable[Obj], maintenances: Sequence[Obj]) -> tuple[HostStep, ...]:
     """Return the steps that restore all hosts of a deleted OVNKubeConfig. `owner` is its `<namespace>/<name>`."""
     held = (node for node in nodes if held_for(node, owner))
-    grouped, why = by_node(maintenances), "Its OVNKubeConfig is being deleted."
+    grouped = by_node(maintenances)
+    why = "Its OVNKubeConfig is being deleted."
     return tuple(step for node in held for step in _give_back(owner, grouped.get(name_of(node), ()), node, why))
 
 
 def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterable[HostStep]:
     """Restore the host's earlier state. The NodeMaintenance is deleted first, because that always uncordons it."""
     ours = [each for each in there if text_at(each, "metadata", "annotations", OWNER_ANNOTATION) == owner]
-    before, cordoned = (
-        text_at(host, "metadata", "annotations", CORDONED_BEFORE),
-        bool(dig(host, "spec", "unschedulable")),
-    )
+    before = text_at(host, "metadata", "annotations", CORDONED_BEFORE)
+    cordoned = bool(dig(host, "spec", "unschedulable"))
     if ours and before == "true" and cordoned:
         body = {"metadata": _same(host) | {"annotations": {CORDONED_BEFORE: _AGAIN}}}
         again = "The host must be cordoned again after its NodeMaintenance is deleted, because it was cordoned before."

@@ -28,7 +28,8 @@ def node_notes(
         events = [(problem.reason, problem.message, problem.reason.course is Course.PERSISTENT)] if problem else []
         if remark := mapping.remarks.get(dpu):
             events.append((Reason.TENANT_NODE_DOUBTFUL, remark, True))
-        entry, before = mapping.entries.get(dpu), current.get(dpu)
+        entry = mapping.entries.get(dpu)
+        before = current.get(dpu)
         if entry is not None and (before is None or before.tenant_node != entry.tenant_node):
             events.append(_mapping_event(dpu, entry, before.tenant_node if before else ""))
         notes += [

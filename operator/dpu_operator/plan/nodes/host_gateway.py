@@ -37,7 +37,8 @@ class Gateways:
         self._ignored: list[tuple[str, str]] = []
         for node in nodes:
             written = None if name_of(node) in served else annotated(node, GATEWAY_ANNOTATION)
-            addresses, hops = list_at(written, "default", "ip-addresses"), list_at(written, "default", "next-hops")
+            addresses = list_at(written, "default", "ip-addresses")
+            hops = list_at(written, "default", "next-hops")
             if excess := _too_long(node):
                 self._ignored.append((name_of(node), excess))
             if max(len(addresses), len(hops)) > ADDRESS_LIMIT:
@@ -68,7 +69,8 @@ class Gateways:
         The DPU keeps its `current` one if no node shows any. Otherwise, the hand-over or removal of a subnet's last
         ordinary node would restart all DPUs of that subnet, without a next hop.
         """
-        theirs, own = machine_address(host), machine_address(dpu)
+        theirs = machine_address(host)
+        own = machine_address(dpu)
         if theirs is None or own is None:
             return None
         ranks = [known[subnet] for mask, known in self._ranks.items() if (subnet := int(theirs) & mask) in known]

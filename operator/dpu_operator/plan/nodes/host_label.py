@@ -148,7 +148,8 @@ class HandOver:
     """Advice for tenant nodes that have a DPU but still run their own network."""
 
     def __init__(self, tenant: TenantCluster, *, by_operator: bool = False) -> None:
-        self._label, self._by_operator = dpu_host_label(tenant), by_operator
+        self._label = dpu_host_label(tenant)
+        self._by_operator = by_operator
         self._tenant = tenant
 
     @cached_property

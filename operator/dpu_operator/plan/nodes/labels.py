@@ -35,7 +35,8 @@ def mislabelled(pool: Obj | None, nodes: tuple[Obj, ...]) -> list[Problem]:
         labels = map_at(node, "metadata", "labels")
         wrong = [key for key, value in wanted.items() if labels.get(key) != value]
         if wrong and all(wanted[key] == "" and labels.get(key, "").lower() not in _FALSE_VALUES for key in wrong):
-            name, key = name_of(node), wrong[0]
+            name = name_of(node)
+            key = wrong[0]
             what = f"{name} has the label {key} with a value, but pool {name_of(pool or {})} selects an empty value."
             remedy = f"Run `kubectl label node {quoted(name)} --overwrite {quoted(key)}=`."
             found.append(Problem(Reason.DPU_LABEL_VALUE, what, remedy, node=name))

@@ -155,14 +155,16 @@ def map_nodes(
 
 class _Bindings:
     def __init__(self, hosts: Mapping[str, str], env_overrides: Seen) -> None:
-        self._hosts, self._overrides = hosts, env_overrides.object
+        self._hosts = hosts
+        self._overrides = env_overrides.object
         self._dpus = {host: dpu for dpu, host in hosts.items()}
 
     def violation(self, dpu: str, claim: MappedNode | Problem | None) -> Problem | None:
         """Return a problem if the DPU or the claimed host is bound otherwise, unless env-overrides has the claim."""
         if not isinstance(claim, MappedNode):
             return None
-        host, own = claim.tenant_node, self._hosts.get(dpu)
+        host = claim.tenant_node
+        own = self._hosts.get(dpu)
         if own == host or not (own or host in self._dpus):
             return None
         if override_variables(self._overrides, dpu).get(TENANT_NODE_VARIABLE) == host:
@@ -212,9 +214,11 @@ def _with_cause(
 def _explicit_claim(dpu: Obj, env_overrides: Seen) -> MappedNode | Problem | None:
     """Return the mapping from the annotation or from env-overrides, or None if neither has one."""
     name = name_of(dpu)
-    source, wanted = ANNOTATION, text_at(dpu, "metadata", "annotations", TENANT_NODE_ANNOTATION).strip()
+    source = ANNOTATION
+    wanted = text_at(dpu, "metadata", "annotations", TENANT_NODE_ANNOTATION).strip()
     if not wanted:
-        source, wanted = ENV_OVERRIDES, override_variables(env_overrides.object, name).get(TENANT_NODE_VARIABLE, "")
+        source = ENV_OVERRIDES
+        wanted = override_variables(env_overrides.object, name).get(TENANT_NODE_VARIABLE, "")
     if not wanted:
         return None
     if not _NODE_NAME.fullmatch(wanted):
@@ -301,7 +305,8 @@ def _unusable_label(host_label: Obj) -> str:
 def _wrong_node(
     dpu: str, claim: MappedNode, nodes: Mapping[str, Obj], host_label: Obj, hand_over: HandOver
 ) -> Problem | None:
-    wanted, where = claim.tenant_node, _describe_claim(dpu, claim)
+    wanted = claim.tenant_node
+    where = _describe_claim(dpu, claim)
     node = nodes.get(wanted)
     if node is None:
         return Problem(
@@ -368,7 +373,8 @@ def _with_proposal(
     dpu: str, problem: Problem, named: Mapping[str, MappedNode], findings: Mapping[str, MacMatch]
 ) -> Problem:
     """Add a hint to the problem if the DPU's MAC address points to another tenant node."""
-    finding, claim = findings.get(dpu), named.get(dpu)
+    finding = findings.get(dpu)
+    claim = named.get(dpu)
     if finding is None or not finding.tenant_node or (claim and claim.tenant_node == finding.tenant_node):
         return problem
     return Problem(
@@ -382,7 +388,8 @@ def _remarks(
     """Return warnings about mapped DPUs whose sources disagree."""
     remarks: dict[str, str] = {}
     for dpu in (name_of(dpu) for dpu in dpus if name_of(dpu) in entries):
-        entry, finding = entries[dpu], findings.get(dpu)
+        entry = entries[dpu]
+        finding = findings.get(dpu)
         other = override_variables(env_overrides.object, dpu).get(TENANT_NODE_VARIABLE, "")
         if entry.source != MAC_ADDRESS and finding and finding.certain and finding.tenant_node != entry.tenant_node:
             remarks[dpu] = (

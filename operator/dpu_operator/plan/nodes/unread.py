@@ -38,7 +38,8 @@ def remarks(infra: InfraCluster, dpus: Collection[str]) -> list[str]:
 
 
 def _keys(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
-    overrides, pool = infra.env_overrides.object, infra.pool.object
+    overrides = infra.env_overrides.object
+    pool = infra.pool.object
     keys = sorted({*map_at(overrides, "data"), *map_at(overrides, "binaryData")})
     nodes = indexed(infra.nodes)
     for key in keys:
@@ -85,7 +86,8 @@ def outsiders(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
     wanted = map_at(pool, "spec", "nodeSelector", "matchLabels")
     if pool is None or not wanted:
         return
-    nodes, names = indexed(infra.nodes), {_last(label) for label in wanted}
+    nodes = indexed(infra.nodes)
+    names = {_last(label) for label in wanted}
     # Labels that differ from the pool's only in prefix or case.
     alike = {key for key in nodes.label_keys if _last(key) in names} - {DPU_LABEL, *wanted}
     # Which nodes the pools of other OVNKubeConfigs select is not known here.
@@ -95,7 +97,8 @@ def outsiders(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
             continue
         if DPU_LABEL not in labels and TENANT_NODE_ANNOTATION not in map_at(node, "metadata", "annotations"):
             continue
-        label, misspelt = next(iter(wanted)), min(alike.intersection(labels), default="")
+        label = next(iter(wanted))
+        misspelt = min(alike.intersection(labels), default="")
         has = f"has the label {misspelt}" if misspelt else "is marked as a DPU"
         pair = f"{label}={wanted[label]}"
         yield (

@@ -219,7 +219,8 @@ def _current_gateway(live: Obj | None, dpu: str) -> host_gateway.Gateway | None:
 
 def _reserved(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork) -> dict[str, str]:
     """Return the hosts that env-overrides has for DPUs that serve none, so that they are bound before a hand-over."""
-    overrides, known = infra.env_overrides.object, set(map(name_of, around.tenant_nodes))
+    overrides = infra.env_overrides.object
+    known = set(map(name_of, around.tenant_nodes))
     named = {dpu: override_variables(overrides, dpu).get(TENANT_NODE_VARIABLE, "") for dpu in mapping.problems}
     return {dpu: host for dpu, host in named.items() if host in known}
 
@@ -308,7 +309,8 @@ def _check_nexthop(nexthop: str | None, subnet: str) -> str:
     """Return why the next hop is not usable in the subnet, or ''."""
     if not nexthop:
         return ""
-    network, address = ipaddress.IPv4Network(subnet, strict=False), ipaddress.IPv4Address(nexthop)
+    network = ipaddress.IPv4Network(subnet, strict=False)
+    address = ipaddress.IPv4Address(nexthop)
     if address not in network:
         return "to an address outside of its GATEWAY_ROUTER_SUBNET"
     ends = (network.network_address, network.broadcast_address) if network.prefixlen < 31 else ()
@@ -343,7 +345,9 @@ def assignments(config_map: Obj | None) -> dict[str, Assignment]:
     """Read each DPU's current assignment back from ConfigMap ovnkube-node-env."""
     found: dict[str, Assignment] = {}
     for dpu, text in map_at(config_map, "data").items():
-        tenant_node, by_mac, before = "", False, ("", "")
+        tenant_node = ""
+        by_mac = False
+        before = ("", "")
         for line in text.splitlines() if isinstance(text, str) else ():
             name, _, value = line.partition("=")
             if name == TENANT_NODE_VARIABLE:
@@ -364,7 +368,8 @@ def bound_host(config_map: Obj | None, dpu: str) -> str:
 
 def bindings(infra: InfraCluster) -> dict[str, str]:
     """Return the host of each bound DPU. A binding ends with the DPU's Node, which its kubelet can't delete."""
-    live, nodes = infra.live.get(node_env_ref(infra.namespace)), indexed(infra.nodes)
+    live = infra.live.get(node_env_ref(infra.namespace))
+    nodes = indexed(infra.nodes)
     found = {dpu: host for dpu in map_at(live, "data") if (host := bound_host(live, dpu))}
     are_known = infra.nodes_visibility is Visibility.PRESENT
     return {dpu: host for dpu, host in found.items() if not are_known or nodes.named(dpu)}

@@ -39,8 +39,11 @@ PLACEHOLDER = "@TENANT_K8S_NODE@"
 """Occurs once in the kubeconfig. The start script replaces it with the tenant node's name."""
 GROUPS = ("system:nodes", "system:authenticated")
 """The groups that the tenant's CSR approver requires of user `system:node:<node>` (ovnkube's pkg/csrapprover)."""
-CERTIFICATE, TOKEN = "certificate", "token"
-"""The values of CREDENTIAL_ANNOTATION."""
+
+# The values of CREDENTIAL_ANNOTATION.
+CERTIFICATE = "certificate"
+TOKEN = "token"  # noqa: S105 - the name of a kind of credential
+
 TENANT_ID_FILE = "tenant-id"
 """Lets a DPU recognize a certificate of another tenant. It is absent if the ID is unknown."""
 _ANONYMOUS = "anonymous"

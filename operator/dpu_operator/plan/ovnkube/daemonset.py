@@ -24,8 +24,10 @@ DPU_CONF = "ovnkube-config-dpu"
 """ConfigMap with the DPUs' own ovnkube.conf."""
 HASH_PREFIX = "dpu.openshift.io/hash-"
 """The pod template has one hash annotation per input, so changing an input rolls the pods."""
-NB_PORT, SB_PORT = 9641, 9642
-"""The ports of the databases on the masters (CNO bindata/network/ovn-kubernetes/self-hosted/ovnkube-master.yaml)."""
+
+# The ports of the databases on the masters (CNO bindata/network/ovn-kubernetes/self-hosted/ovnkube-master.yaml).
+NB_PORT = 9641
+SB_PORT = 9642
 
 _MANIFESTS = {
     Topology.INTERCONNECT: "ovnkube-node-interconnect",
@@ -197,7 +199,8 @@ def node_affinity(selector: Obj) -> Obj:
         for key, value in sorted(map_at(selector, "matchLabels").items())
     ]
     for entry in list_at(selector, "matchExpressions"):
-        key, operator = text_at(entry, "key"), text_at(entry, "operator")
+        key = text_at(entry, "key")
+        operator = text_at(entry, "operator")
         if not key or operator not in _OPERATORS:
             raise UserError(
                 f"The pool's nodeSelector has an expression that can't be used ({key[:60]} {operator[:20]}).",

@@ -97,7 +97,8 @@ class _Running:
 
     def is_of(self, reference: str) -> bool:
         """Return whether the image is this reference or, if the reference is a tag, a digest in the same repository."""
-        wanted, have = image_references.parse(reference), image_references.parse(self.image)
+        wanted = image_references.parse(reference)
+        have = image_references.parse(self.image)
         if wanted is None or have is None:
             return False
         return self.image == reference or (not wanted.digest and bool(have.digest) and wanted.name == have.name)
@@ -133,7 +134,9 @@ def choose(
 
     """
     lookups = lookups or lookups_for(infra)
-    wanted, needed, running = detection.version, architectures(members), _running(infra)
+    wanted = detection.version
+    needed = architectures(members)
+    running = _running(infra)
     given = (
         (text_at(infra.spec, "ovnKubeImage"), "spec", "spec.ovnKubeImage"),
         (infra.images.get("ovnkube") or "", "environment", "the operator's environment"),
@@ -198,7 +201,8 @@ def _configured(
         return ImageChoice(
             text, wanted, source, message, matched=True, note=_unverified_note(reference, lookup), origin=text
         )
-    have, want = join_names(lookup.digests), join_names(needed)
+    have = join_names(lookup.digests)
+    want = join_names(needed)
     if needed - set(lookup.digests):
         why = f"The image {text} of {where} is for {have}, while the pool's DPUs are {want}"
         return _keep_running(
@@ -251,7 +255,8 @@ def _keep_running(
         return ImageChoice(None, "", "", why, matched=False, hint=remedy, reason=reason)
     matched = bool(wanted) and running.version == wanted
     if matched and reason != Reason.IMAGE_REFUSED:
-        why, remedy = f"The DPUs run {wanted}, the tenant's release, using their current image.", ""
+        why = f"The DPUs run {wanted}, the tenant's release, using their current image."
+        remedy = ""
         reason = None
     else:
         why = f"{why}, so the DPUs keep running {running.version or 'their current image'}."

@@ -32,7 +32,8 @@ def search_image(
     infra: InfraCluster, tenant: TenantCluster, *, wanted: str, needed: set[str], lookups: Lookups
 ) -> Search:
     """Find an image of release `wanted` for the `needed` architectures: the tenant's, infra's, or a release's."""
-    own, infras = tenant_image(tenant, wanted, lookups), infra_image(infra, wanted)
+    own = tenant_image(tenant, wanted, lookups)
+    infras = infra_image(infra, wanted)
     payload = payload_architectures(tenant)
     if own and needed and payload in ({"multi"}, needed):
         # A mirror may have the manifest list, but only the architectures that the tenant itself needs.

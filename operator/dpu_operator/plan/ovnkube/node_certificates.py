@@ -27,7 +27,8 @@ from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import has_returned_to_token
 from dpu_shared.errors import UserError
 from dpu_shared.node_certificate import ERROR, ISSUED, REQUEST, SIZE_LIMIT
 
-USER_PREFIX, GROUP = "system:ovn-node:", "system:ovn-nodes"
+USER_PREFIX = "system:ovn-node:"
+GROUP = "system:ovn-nodes"
 SIGNER = "kubernetes.io/kube-apiserver-client"
 LIFETIME = dt.timedelta(days=1)
 """As on the tenant's own nodes (cluster-network-operator, pkg/network/ovn_kubernetes.go)."""
@@ -49,7 +50,8 @@ def orders(
     variables = infra.live.get(node_env_ref(infra.namespace))
     needs_binding = not has_returned_to_token(infra)
     for node in (node for node in members if _annotation(node, REQUEST)):
-        dpu, request = name_of(node), _annotation(node, REQUEST)
+        dpu = name_of(node)
+        request = _annotation(node, REQUEST)
         host = mapping.tenant_nodes.get(dpu)
         if not host or (needs_binding and host != bound_host(variables, dpu)):
             continue

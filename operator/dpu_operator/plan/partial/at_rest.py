@@ -84,7 +84,8 @@ def _is_quiet(fact: Fact) -> bool:
 
 def _drained(situation: Situation) -> Iterator[str]:
     """Yield the DPUs that are being drained, or whose drain gate pods need a change."""
-    maintenance, gates = situation.maintenance, by_node(situation.infra.gate_pods)
+    maintenance = situation.maintenance
+    gates = by_node(situation.infra.gate_pods)
     if maintenance is None or not maintenance.wanted:
         yield from gates
         return

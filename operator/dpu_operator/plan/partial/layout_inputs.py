@@ -71,7 +71,8 @@ def is_routine(before: Obj | None, after: Obj | None) -> bool:
 def _node_inputs(node: Obj | None) -> object:
     if node is None:
         return None
-    meta, status = map_at(node, "metadata"), map_at(node, "status")
+    meta = map_at(node, "metadata")
+    status = map_at(node, "status")
     return (
         _without(meta, "resourceVersion", "annotations"),
         {key: value for key, value in map_at(meta, "annotations").items() if not key.startswith(_STATE_ANNOTATIONS)},

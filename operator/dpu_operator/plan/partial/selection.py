@@ -26,12 +26,14 @@ class Selection:
     """Remembers a full plan's healthy DPUs, with their pods and hosts. It keeps no Nodes, which change too often."""
 
     def __init__(self, situation: Situation, records: Evaluated[Health]) -> None:
-        infra, tenant = situation.infra, situation.tenant
+        infra = situation.infra
+        tenant = situation.tenant
         self._groups = at_rest.groups(situation, records)
         self._updated = {dpu: traits.updated for traits, dpus in self._groups.items() for dpu in dpus}
         """For each DPU at rest, whether it runs the pool's configuration."""
         self._counted = Counter(self._updated.values())
-        self._pods, self._gates = at_rest.by_node(infra.pods), at_rest.by_node(infra.gate_pods)
+        self._pods = at_rest.by_node(infra.pods)
+        self._gates = at_rest.by_node(infra.gate_pods)
         self._busy = {*map(name_of, situation.members), *self._pods, *self._gates} - self._updated.keys()
         self._hosts = {record.dpu: record.host for record in records if record.dpu and record.host}
         self._dpus = {host: dpu for dpu, host in self._hosts.items()}

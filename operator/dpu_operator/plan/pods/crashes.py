@@ -28,13 +28,16 @@ def last_crash(pod: Obj, container: Obj) -> Obj:
     init = list_at(pod, "status", "initContainerStatuses")
     if any(map_at(each, "state", "running") for each in init):
         return {}
-    started, rebooted = _time(ended, "startedAt"), _restarted_at(pod)
+    started = _time(ended, "startedAt")
+    rebooted = _restarted_at(pod)
     return {} if started and rebooted and started < rebooted else ended
 
 
 def is_loop(pod: Obj, container: Obj, crash: Obj) -> bool:
     """Return whether the container's last `crash` is one of a series."""
-    started, finished, rebooted = _time(crash, "startedAt"), _time(crash, "finishedAt"), _restarted_at(pod)
+    started = _time(crash, "startedAt")
+    finished = _time(crash, "finishedAt")
+    rebooted = _restarted_at(pod)
     if started and finished and finished - started > _LONG_RUN:
         return False
     if finished and rebooted and finished - rebooted < _SETTLING:

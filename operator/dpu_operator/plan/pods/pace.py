@@ -217,7 +217,8 @@ class _Snapshot:
         return seen
 
     def _add(self, pod: Obj, seen: _Progress) -> None:
-        name, dpu = name_of(pod), _dpu_of(pod)
+        name = name_of(pod)
+        dpu = _dpu_of(pod)
         wait = self._waits.get(dpu or name)
         if text_at(pod, "metadata", "deletionTimestamp"):
             late = wait is not None and wait.late

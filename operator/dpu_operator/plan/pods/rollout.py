@@ -79,14 +79,17 @@ def _control_plane_downgraded(tenant: TenantCluster, release: str, where: Tenant
 
     The network operator downgrades ovnkube-node only after the control plane, so its version is evidence too.
     """
-    nodes, control = _version(tenant.object(TenantKey.NODE_DAEMON_SET)), _version(_control_plane(tenant))
+    nodes = _version(tenant.object(TenantKey.NODE_DAEMON_SET))
+    control = _version(_control_plane(tenant))
     return where.control_plane_done or nodes == release or not (nodes or control)
 
 
 def tenant_phase(tenant: TenantCluster, peers: str) -> TenantPhase:
     """Return the progress of the tenant's upgrade or downgrade. `peers` is the release of ovnkube-node-dpu-host."""
-    node_set, control_plane = tenant.object(TenantKey.NODE_DAEMON_SET), _control_plane(tenant)
-    nodes, control = _version(node_set) or peers, _version(control_plane)
+    node_set = tenant.object(TenantKey.NODE_DAEMON_SET)
+    control_plane = _control_plane(tenant)
+    nodes = _version(node_set) or peers
+    control = _version(control_plane)
     goal = text_at(tenant.object(TenantKey.CLUSTER_VERSION), "status", "desired", "version")
     done = bool(peers) and control == peers and _rolled_out(control_plane)
     known = [version for version in (peers, nodes, control) if version]
@@ -145,7 +148,8 @@ def _counts(workload: Obj | None) -> tuple[int, int]:
 def _rolled_out(workload: Obj | None) -> bool:
     if workload is None:
         return False
-    seen, written = dig(workload, "status", "observedGeneration"), dig(workload, "metadata", "generation")
+    seen = dig(workload, "status", "observedGeneration")
+    written = dig(workload, "metadata", "generation")
     if isinstance(seen, int) and isinstance(written, int) and seen < written:
         return False
     new, wanted = _counts(workload)
@@ -202,7 +206,8 @@ def is_rolling(daemon_set: Obj) -> bool:
 
 def is_status_current(daemon_set: Obj) -> bool:
     """Return whether the DaemonSet's status describes its current generation."""
-    seen, written = dig(daemon_set, "status", "observedGeneration"), dig(daemon_set, "metadata", "generation")
+    seen = dig(daemon_set, "status", "observedGeneration")
+    written = dig(daemon_set, "metadata", "generation")
     return int(seen or 0) >= int(written or 0)
 
 

@@ -104,5 +104,7 @@ def _expired_before(leases: HostLeases, target: str, pod: Obj) -> bool:
     """Return whether the Lease expired too long before the pod's creation for the pod's replacement to be the cause."""
     if leases.is_unused(target):
         return False  # the host has created it for this pod
-    ended, duration, begun = leases.end(target), leases.duration(target), parse_time(creation_time(pod))
+    ended = leases.end(target)
+    duration = leases.duration(target)
+    begun = parse_time(creation_time(pod))
     return ended is not None and duration is not None and begun is not None and ended + duration < begun

@@ -80,7 +80,8 @@ def mtu_hold(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj])
 
     A report from before a reboot counts too. Otherwise the hold would end whenever the last such DPU reboots.
     """
-    running, wanted = running_mtu(infra), tenant_mtu(tenant)
+    running = running_mtu(infra)
+    wanted = tenant_mtu(tenant)
     if running is None or wanted is None or wanted.needed <= running.needed:
         return None
     reports = ((name_of(node), report_on(node)) for node in members)

@@ -57,7 +57,8 @@ _FAILURES = (
 )  # fmt: skip
 """The kubelet's reasons for a container that can't start (kubernetes pkg/kubelet/container, pkg/kubelet/images)."""
 _OVNKUBE = ("ovnkube-controller", "ovnkube-node")
-_ENCAP_IPS, _GATEWAY = "k8s.ovn.org/node-encap-ips", "k8s.ovn.org/l3-gateway-config"
+_ENCAP_IPS = "k8s.ovn.org/node-encap-ips"
+_GATEWAY = "k8s.ovn.org/l3-gateway-config"
 _UNREADY_LEASE_LIMIT = 5
 _UPDATED_LEASE_LIMIT = 20
 
@@ -324,7 +325,8 @@ def _diagnose_pod(
         return Problem(Reason.SOME_PODS_NOT_READY, *problem)
     if served.host and (wait := node_certificates.describe_wait(node)):
         return wait
-    init, main = list_at(pod, "status", "initContainerStatuses"), list_at(pod, "status", "containerStatuses")
+    init = list_at(pod, "status", "initContainerStatuses")
+    main = list_at(pod, "status", "containerStatuses")
     for container in (*init, *sorted(main, key=lambda c: dig(c, "name") not in _OVNKUBE)):
         finding = _diagnose_container(pod, container, served)
         if finding is not None:
@@ -340,7 +342,8 @@ def _diagnose_pod(
 
 def _diagnose_container(pod: Obj, container: Obj, served: ServedHost) -> Problem | None:
     """Return the problem that the container's status shows, or None. `served` describes its DPU and host."""
-    name, waiting = text_at(container, "name"), map_at(container, "state", "waiting")
+    name = text_at(container, "name")
+    waiting = map_at(container, "state", "waiting")
     kubelet_reason = text_at(waiting, "reason")
     if kubelet_reason in _FAILURES:
         words = shortened(text_at(waiting, "message"))

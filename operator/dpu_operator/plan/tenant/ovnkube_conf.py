@@ -100,7 +100,8 @@ def _logical_lines(text: str) -> Iterable[tuple[int, str]]:
         slashes = len(raw.rstrip("\r")) - len(raw.rstrip("\r").rstrip("\\"))
         if comment or slashes % 2 == 0:
             yield first, "\n".join(pending)
-            pending, first = [], 0
+            pending = []
+            first = 0
     if pending:
         yield first, "\n".join(pending)
 

@@ -76,9 +76,11 @@ def tenant_flags(tenant: TenantCluster) -> Flags:
     """
     container = _ovnkube_container(tenant.object(TenantKey.NODE_DAEMON_SET))
     words = [w for w in (*list_at(container, "command"), *list_at(container, "args")) if isinstance(w, str)]
-    text, source = "\n".join(words[-1:]), "DaemonSet ovnkube-node"
+    text = "\n".join(words[-1:])
+    source = "DaemonSet ovnkube-node"
     if LIB_KEY in text or not text:
-        text, source = text_at(tenant.object(TenantKey.SCRIPT_LIB), "data", LIB_KEY), _LIBRARY
+        text = text_at(tenant.object(TenantKey.SCRIPT_LIB), "data", LIB_KEY)
+        source = _LIBRARY
     return passed_flags(text, plain_env(container), source)
 
 
@@ -157,7 +159,8 @@ def _statements(text: str) -> Iterator[str]:
             pending.append(line + "\n")
         else:
             yield _bare("".join([*pending, line]))
-            pending, quotes = [], 0
+            pending = []
+            quotes = 0
     if pending:
         yield _bare("".join(pending))
 
@@ -232,7 +235,8 @@ class _Interpreter:
         if call := _CALL.fullmatch(statement):
             self.words = [(word, sure and live is True) for word, sure in self._words(call[1])]
         elif found := _ASSIGNMENT.fullmatch(statement):
-            name, words = found[1], self._words(found[2], joined=True)
+            name = found[1]
+            words = self._words(found[2], joined=True)
             if live is True:
                 self.uncertain.discard(name)
             else:
@@ -251,7 +255,8 @@ class _Interpreter:
                 (single, True) if single else self._expand(double or bare)
                 for double, single, bare in _PIECE.findall(raw)
             ]
-            whole, sure = "".join(value for value, _ in pieces), all(known for _, known in pieces)
+            whole = "".join(value for value, _ in pieces)
+            sure = all(known for _, known in pieces)
             quoted = raw[0] in "\"'" or joined
             found += [(whole, sure)] if quoted else [(word, sure) for word in whole.split()]
             if joined:
@@ -297,7 +302,8 @@ class _Interpreter:
             value = self._operand(words[1])
             return None if value is None else bool(value) is (words[0] == "-n")
         if len(words) == 3 and words[1] in ("==", "=", "!="):
-            left, right = self._operand(words[0]), self._operand(words[2])
+            left = self._operand(words[0])
+            right = self._operand(words[2])
             return None if left is None or right is None else (left == right) is (words[1] != "!=")
         return None
 
@@ -324,10 +330,12 @@ def _split_at(words: list[str], by: str) -> Iterator[list[str]]:
 
 def _flags(words: list[tuple[str, bool]]) -> dict[str, Passed]:
     found: dict[str, Passed] = {}
-    name, certain = "", False
+    name = ""
+    certain = False
     for word, sure in words:
         if flag := re.fullmatch(r"--([a-z0-9][a-z0-9-]{0,99})(?:=(.*))?", word, re.DOTALL):
-            name, certain = flag[1], sure
+            name = flag[1]
+            certain = sure
             found[name] = Passed(_known(flag[2] if flag[2] is not None else "true"), sure)
             if flag[2] is not None:
                 name = ""

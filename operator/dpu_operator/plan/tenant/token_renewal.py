@@ -12,8 +12,9 @@ from dpu_operator.model.kinds import SECRET, SERVICE_ACCOUNT
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, OPERATOR_ACCOUNT, Ref
 from dpu_operator.model.planned import Renewal
 
-ENABLED, DISABLED = "enabled", "disabled"
-"""The values of RENEWAL_ANNOTATION."""
+# The values of RENEWAL_ANNOTATION.
+ENABLED = "enabled"
+DISABLED = "disabled"
 
 RENEWAL_AGE = 1 / 3
 """The share of its lifetime after which a token is renewed."""
@@ -39,7 +40,8 @@ def renewals(infra: InfraCluster, tenant: TenantCluster) -> tuple[Renewal, ...]:
         return ()
     due: dict[str, Renewal] = {}
     for field, credential in (("nodeKubeConfigFile", infra.node_credential), ("kubeConfigFile", tenant.credential)):
-        name, moment = text_at(infra.spec, field), due_at(credential)
+        name = text_at(infra.spec, field)
+        moment = due_at(credential)
         secret = infra.live.get(Ref(SECRET, infra.namespace, name))
         if secret and moment and moment <= infra.now and credential.account and credential.lifetime:
             due[name] = Renewal(secret, credential.account, credential.lifetime, credential.renewal == ENABLED)

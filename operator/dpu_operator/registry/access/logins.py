@@ -105,7 +105,8 @@ def _decode_base64(text: str) -> bytes:
 def _matches_wildcard(key: str, reference: Reference) -> bool:
     """Return whether a wildcard key matches the repository. As in the kubelet, `*` matches within one DNS label."""
     host, _, path = key.partition("/")
-    parts, wanted = host.split("."), reference.host.split(".")
+    parts = host.split(".")
+    wanted = reference.host.split(".")
     inside = not path or f"{reference.repository}/".startswith(f"{path}/")
     return inside and len(parts) == len(wanted) and all(fnmatchcase(w, p) for w, p in zip(wanted, parts, strict=True))
 

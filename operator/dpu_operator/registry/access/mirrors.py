@@ -105,7 +105,8 @@ def build_mirrors(
     )
     never = set(banned)
     for entry, kind in _entries(sets):
-        source, configured = str(entry.get("source") or "").rstrip("/").lower(), entry.get("mirrors")
+        source = str(entry.get("source") or "").rstrip("/").lower()
+        configured = entry.get("mirrors")
         mirrors = tuple(str(mirror).rstrip("/") for mirror in configured) if isinstance(configured, list) else ()
         if not source or not set(mirrors) - {source}:
             continue  # the source policy has no effect without a mirror

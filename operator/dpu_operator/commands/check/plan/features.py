@@ -31,7 +31,8 @@ def feature_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]
 
 def change_line(infra: InfraCluster, tenant: TenantCluster, release: str) -> CheckLine:
     """Report the features in use whose support differs in the target release."""
-    minor, target = detect(tenant).minor, minor_of(release)
+    minor = detect(tenant).minor
+    target = minor_of(release)
     if minor is None or target is None:
         return tenant_line("changes", CheckResult.UNKNOWN, _NO_RELEASE)
     after = _features(infra, tenant, target)

@@ -53,10 +53,8 @@ def next_image(
     override = _override(infra) if detection.version != release else None
     if prediction.choice is None:
         failed = next(iter(results.values()), None)
-        state, what = (
-            CheckResult.OK,
-            f"The tenant's own images also support the DPUs' architecture.{_local_failure(failed)}",
-        )
+        state = CheckResult.OK
+        what = f"The tenant's own images also support the DPUs' architecture.{_local_failure(failed)}"
     elif override:
         target = release if minor_of(release) != detection.minor else ""
         state, what = _overridden(override, results.get(override[0]), prediction.choice, target)
@@ -64,7 +62,8 @@ def next_image(
     elif prediction.choice.image and prediction.choice.matched:
         state, what = _found(infra, prediction, results.get(prediction.choice.image), release)
     elif prediction.choice.reason is Reason.IMAGE_NOT_ALLOWED:
-        state, what = CheckResult.MISSING, prediction.choice.message
+        state = CheckResult.MISSING
+        what = prediction.choice.message
     else:
         state, what = _not_found(infra, prediction.choice, results, release)
     if not unread or not results:
@@ -79,7 +78,8 @@ def _not_found(
 ) -> tuple[CheckResult, str]:
     """Explain why no image was found, and how to provide one."""
     have = text_at(infra.infra_ovnkube.object, "metadata", "annotations", VERSION_ANNOTATION)
-    infra_has, remedy = f"Infra has release {have or 'of its own'}", _remedy(infra, have, release)
+    infra_has = f"Infra has release {have or 'of its own'}"
+    remedy = _remedy(infra, have, release)
     if not results:
         what = f"{infra_has}, so the operator will search registries for {release}."
         return CheckResult.UNKNOWN, f"{what} To be sure, {remedy}."
@@ -101,10 +101,12 @@ def _remedy(infra: InfraCluster, have: str, release: str) -> str:
 
 
 def _predict(infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str) -> _Prediction:
-    members, lookups = pool_state.members(infra.pool.object, infra.nodes), lookups_for(infra)
+    members = pool_state.members(infra.pool.object, infra.nodes)
+    lookups = lookups_for(infra)
     payload = payload_architectures(tenant)
     if detection.version != release:
-        own, place = "", own_release_image(tenant, release, payload)
+        own = ""
+        place = own_release_image(tenant, release, payload)
         if not _override(infra) and payload in ({"multi"}, architectures(members)) and lookups.allows(place):
             lookup = lookups.request(place, release=True)
             if lookup is None or pending(lookup) or lookup.unavailable:
@@ -119,7 +121,8 @@ def _predict(infra: InfraCluster, tenant: TenantCluster, detection: Detection, r
 def _upgraded(tenant: TenantCluster, release: str, image: str) -> TenantCluster:
     """Return the tenant as if it ran `release`. Pass an empty `image` if it would lack the DPUs' architecture."""
     containers = [{"name": "ovnkube-controller", "image": image}]
-    metadata, template = {"annotations": {VERSION_ANNOTATION: release}}, {"spec": {"containers": containers}}
+    metadata = {"annotations": {VERSION_ANNOTATION: release}}
+    template = {"spec": {"containers": containers}}
     seen = Seen(Visibility.PRESENT, {"metadata": metadata, "spec": {"template": template}})
     moved = {TenantKey.NODE_DAEMON_SET: seen, TenantKey.DPU_HOST_DAEMON_SET: seen}
     return dataclasses.replace(tenant, objects={**tenant.objects, **moved})

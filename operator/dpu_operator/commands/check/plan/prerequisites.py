@@ -222,7 +222,8 @@ def _pool(infra: InfraCluster) -> tuple[CheckResult, str]:
         none = "This cluster has no MachineConfigPools. Install the operator with hostConfiguration=DaemonSet."
         wrong = agent_daemonset.role_problem(infra)
         return (CheckResult.MISSING, wrong) if wrong else (CheckResult.OK, none)
-    problem, pool = pool_problem(infra), infra.pool.object
+    problem = pool_problem(infra)
+    pool = infra.pool.object
     if problem is not None or pool is None:
         return (_state(problem), problem.message) if problem else (CheckResult.UNKNOWN, "The pool was not read.")
     name = f"MachineConfigPool {infra.spec['poolName']}"
@@ -291,7 +292,8 @@ def _operator(installed: Installed) -> tuple[CheckResult, str]:
 
 
 def _permissions(infra: InfraCluster, installed: Installed) -> tuple[CheckResult, str]:
-    refused, space = installed.may_not_read, infra.namespace
+    refused = installed.may_not_read
+    space = infra.namespace
     if refused is None:
         return CheckResult.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
     if not refused:

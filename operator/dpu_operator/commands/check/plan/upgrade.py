@@ -135,7 +135,8 @@ def _between(infra: InfraCluster, releases: Iterable[str], minors: Sequence[Mino
 
 def _minors(detection: Detection, release: str) -> list[Minor]:
     """Return the minor releases after the current one, up to the target. If no DPU serves now, only the target."""
-    first, last = minor_of(detection.version) or (0, 0), minor_of(release) or (0, 0)
+    first = minor_of(detection.version) or (0, 0)
+    last = minor_of(release) or (0, 0)
     serves_now = detection.topology is not None and can_work(detection.topology, detection.version)
     if first[0] != last[0] or last <= first or not serves_now:
         return [last]

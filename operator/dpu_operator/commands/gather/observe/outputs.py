@@ -110,7 +110,8 @@ class OutputReader:
             missing = Missing(f"The diagnostics of {node}: {why}.", Group.DIAGNOSTICS, node)
             return OutputFile("", missing=missing, unreachable=unreachable)
 
-        found, mark = diagnostics_container(pods), secrets.token_hex(8)
+        found = diagnostics_container(pods)
+        mark = secrets.token_hex(8)
         if found is None:
             return [failed("no container of ovnkube-node runs there")]
         pod, container = found
@@ -150,7 +151,8 @@ def containers(pod: Obj) -> list[tuple[str, str]]:
     """Return (container, `current` or `previous`) for each log that a pod has."""
     found = []
     for status in _statuses(pod):
-        state, last = status.get("state") or {}, status.get("lastState") or {}
+        state = status.get("state") or {}
+        last = status.get("lastState") or {}
         if "running" in state or "terminated" in state or "terminated" in last:
             found.append((str(status["name"]), "current"))
         if "terminated" in last:

@@ -33,7 +33,8 @@ def title(summary: Mapping[str, Any]) -> str:
 
 def headline(summary: Mapping[str, Any]) -> str:
     """Render the overall health, and the time of the snapshot."""
-    dpus, found = summary["dpus"], causes.tenants(summary)
+    dpus = summary["dpus"]
+    found = causes.tenants(summary)
     state = causes.worst([*map(causes.state_of, dpus), *(tenant.state for tenant in found)])
     state = State.UNKNOWN if state is State.HEALTHY and not dpus else state
     facts: list[Child] = [f"{counted(len(found), 'tenant')}, as seen on ", _moment(summary["made"])]
@@ -75,7 +76,8 @@ def tenants(summary: Mapping[str, Any]) -> str:
 
 
 def _missing(group: Mapping[str, Any]) -> ET.Element:
-    text, messages = group["summary"], group["messages"]
+    text = group["summary"]
+    messages = group["messages"]
     if len(messages) == 1:
         return element("li", *format_message(text))
     each = element("ul", *(element("li", *format_message(message)) for message in messages))
@@ -83,7 +85,8 @@ def _missing(group: Mapping[str, Any]) -> ET.Element:
 
 
 def _fault(cause: Cause) -> ET.Element:
-    first, several = cause.names[0][0], len(cause.names) > 1
+    first = cause.names[0][0]
+    several = len(cause.names) > 1
     things = counted(len(cause.names), cause.affects)
     heading = element("h3", f"{things}: {in_words(cause.reason) or _WORDS[cause.state]}")
     whose = [element("b", f"{first}: ")] if several and first not in cause.message else []
@@ -151,7 +154,8 @@ def _health_text(dpus: Iterable[Mapping[str, Any]], tenants: Sequence[TenantSumm
 
 
 def _dpus(found: Counter[State]) -> str:
-    total, parts = found.total(), [(found[state], words) for state, words in _WORDS.items() if found[state]]
+    total = found.total()
+    parts = [(found[state], words) for state, words in _WORDS.items() if found[state]]
     if not total:
         return "No DPU was found"
     if total == 1:

@@ -31,7 +31,8 @@ class _Texts:
 
 def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
     """Return the DPUs and Events of a summary as indexes, with the tables that they refer to."""
-    texts, links = _Texts(), _Texts()
+    texts = _Texts()
+    links = _Texts()
     dpus = []
     causes: list[Mapping[str, Any]] = []
     for dpu in summary["dpus"]:
@@ -44,7 +45,8 @@ def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
             )
 
         chain = [number(link) for link in dpu["links"]]
-        own, shared = cause_link(dpu), _of_tenant(dpu)
+        own = cause_link(dpu)
+        shared = _of_tenant(dpu)
         causes += filter(None, (own, shared))
         numbers = (number(each) if each else -1 for each in (own, shared))
         dpus.append([texts.number(dpu["tenant"]), *names, texts.number(dpu["release"]), chain, *numbers])
@@ -65,7 +67,8 @@ def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
 
 def _of_tenant(dpu: Mapping[str, Any]) -> Mapping[str, Any] | None:
     """Return the DPU's first cause if that is a problem of the whole tenant, otherwise None."""
-    cause, own = dpu.get("cause"), cause_link(dpu) or {}
+    cause = dpu.get("cause")
+    own = cause_link(dpu) or {}
     if not cause or (own.get("reason"), own.get("message")) == (cause["reason"], cause["message"]):
         return None
     return {"name": "tenant", **cause}
@@ -80,7 +83,8 @@ def _is_warning(event: Mapping[str, Any]) -> bool:
 def _events(given: list[Mapping[str, Any]], texts: _Texts) -> list[int]:
     """Encode the Events, newest first, as seven numbers each. The first is the seconds before the previous Event."""
     timed = sorted(((seconds(event["time"]), event) for event in given), key=lambda pair: pair[0], reverse=True)
-    numbers, before = [], 0
+    numbers = []
+    before = 0
     for time, event in timed:
         name = str(event["object"]).partition(" ")[2]
         numbers += [

@@ -25,7 +25,8 @@ def parse_diagnostics(text: str, mark: str) -> Diagnostics:
         mark: the token that starts each separator line.
 
     """
-    data, missing = {}, []
+    data = {}
+    missing = []
     for name, output, code in re.findall(rf"^{mark} ([\w-]+)\n(.*?)\n{mark} ([0-9]+)$", text, re.DOTALL | re.MULTILINE):
         if code != "0":
             missing.append(f"{name}: {_last_line(output) or f'exit code {code}'}")

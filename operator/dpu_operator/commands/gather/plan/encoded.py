@@ -28,8 +28,9 @@ _MORE = re.compile(
 _STARTS = 8
 """How many lines of a wrapped block are tried as its start. Trying all of them would take quadratic time."""
 _PRINTABLE = re.compile(rb"[ -~\n]{8}")
-_GZIP, _UNREADABLE = b"\x1f\x8b", (b"\xfd7zXZ", b"BZh", b"\x28\xb5\x2f\xfd", b"PK\x03\x04")
-"""`_UNREADABLE` are other compression formats. They cannot be inspected, so they are redacted completely."""
+_GZIP = b"\x1f\x8b"
+_UNREADABLE = (b"\xfd7zXZ", b"BZh", b"\x28\xb5\x2f\xfd", b"PK\x03\x04")
+"""Other compression formats. They cannot be inspected, so they are redacted completely."""
 _PRIVATE_KEY = re.compile(
     rb"\x30(?:[\x00-\x7f]|\x81.|\x82..)\x02\x01[\x00\x01](?:\x30|\x02|\x04\x20|\x04\x30|\x04\x42)", re.DOTALL
 )
@@ -54,7 +55,11 @@ def change_encoded(text: str, change: Change, mark: Change, *, depth: int = DEPT
 
     if "data:" in text:
         text = _DATA_URL.sub(lambda match: _data_url(match, inner), text)
-    pieces, done, at, block_end, starts = [], 0, 0, 0, 0
+    pieces = []
+    done = 0
+    at = 0
+    block_end = 0
+    starts = 0
     while run := _RUN.search(text, at):
         at = run.end()
         starts = starts + 1 if at <= block_end else 0
@@ -84,11 +89,13 @@ def _changed_bytes(raw: bytes, change: Change, mark: Change) -> bytes | None:
     if raw.startswith(_UNREADABLE) or _PRIVATE_KEY.match(raw):
         return mark(str(raw)).encode()
     try:
-        before, encoding = raw.decode(), "utf-8"
+        before = raw.decode()
+        encoding = "utf-8"
     except UnicodeDecodeError:
         if not _PRINTABLE.search(raw):
             return None  # binary noise: most words that look like base64 are not
-        before, encoding = raw.decode("latin-1"), "latin-1"
+        before = raw.decode("latin-1")
+        encoding = "latin-1"
     after = change(before)
     return None if after == before else after.encode(encoding, "replace")
 

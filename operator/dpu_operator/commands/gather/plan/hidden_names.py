@@ -91,13 +91,17 @@ class HiddenNames:
     def _rename(self, word: str) -> str:
         """Replace every node name within a compound word, whose parts are joined by `.`, `_` or `-`."""
         parts = list(_PART.finditer(word))
-        found, done, index = "", 0, 0
+        found = ""
+        done = 0
+        index = 0
         while index < len(parts):
             begin = parts[index].start()
             for last in range(min(len(parts), index + self._longest), index, -1):
                 end = parts[last - 1].end()
                 if other := self._names.get(word[begin:end]):
-                    found, done, index = f"{found}{word[done:begin]}{other}", end, last - 1
+                    found = f"{found}{word[done:begin]}{other}"
+                    done = end
+                    index = last - 1
                     break
             index += 1
         return found + word[done:]
@@ -126,7 +130,9 @@ class HiddenNames:
 
     def _pseudonym(self, address: Address) -> Address:
         """Map an address so that common prefixes are preserved, which keeps the members of a subnet together."""
-        size, kept, value = address.max_prefixlen, KEPT_BITS[address.version], int(address)
+        size = address.max_prefixlen
+        kept = KEPT_BITS[address.version]
+        value = int(address)
         flips = 0
         for length in range(kept, size):
             prefix = f"{address.version}/{length}/{value >> (size - length)}"

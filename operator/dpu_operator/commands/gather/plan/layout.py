@@ -36,8 +36,10 @@ def files(objects: Iterable[Obj]) -> Mapping[str, Obj]:
     """Return the content of each file, an object or a list, by its path within the cluster's folder."""
     found: dict[str, Obj] = {}
     for obj in sorted(objects, key=lambda each: (text_at(each, "metadata", "namespace"), name_of(each))):
-        kind, name = kind_of(obj), name_of(obj)
-        space, group = text_at(obj, "metadata", "namespace"), kind.group or "core"
+        kind = kind_of(obj)
+        name = name_of(obj)
+        space = text_at(obj, "metadata", "namespace")
+        group = kind.group or "core"
         if kind == NAMESPACE:
             found[join("namespaces", name, f"{name}.yaml")] = obj
         elif not space:

@@ -27,8 +27,10 @@ _COMMON = re.compile(r"[a-z0-9.-]*|[0-9]*")
 """Values that look like a namespace, a user name or a version, and so occur in many harmless places."""
 _SHORT = 200
 """Shorter strings are cached, because objects repeat them: labels, reasons, names."""
-SHORTEST, LONGEST = 6, 4096
-"""The lengths of known secrets that are searched for everywhere. Others are found only by name or format."""
+
+# The lengths of known secrets that are searched for everywhere. Others are found only by name or format.
+SHORTEST = 6
+LONGEST = 4096
 
 
 class Redaction:

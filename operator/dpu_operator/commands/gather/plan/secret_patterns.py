@@ -138,7 +138,8 @@ def without_secrets(text: str, mark: Mark) -> str:
         text = _LOGIN.sub(lambda match: f"{match['before']}{mark(match['value'])}", text)
     if any(word in text for word in ("earer", "EARER", "asic", "igest")):
         text = _SCHEME.sub(lambda match: _scheme(match, mark), text)
-    pieces, done = [], 0
+    pieces = []
+    done = 0
     for begin, end in _named(text):
         pieces += [text[done:begin], mark(text[begin:end])]
         done = end
@@ -158,11 +159,14 @@ def _scheme(match: re.Match[str], mark: Mark) -> str:
 
 def _named(text: str) -> Iterator[tuple[int, int]]:
     """Yield the span of each value that has the name of a secret."""
-    lower, at, done = text.lower(), 0, 0
+    lower = text.lower()
+    at = 0
+    done = 0
     if len(lower) != len(text):  # some letters become two characters in lower case
         lower = text.translate(_ASCII_LOWER)
     while root := _ROOT.search(lower, at):
-        begin, at = _begin(text, root.start()), _end(text, root.end())
+        begin = _begin(text, root.start())
+        at = _end(text, root.end())
         if not names_a_secret(text[begin:at]) or (separator := _SEPARATOR.match(text, at)) is None:
             continue
         if separator["option"] is not None and text[begin] != "-":

@@ -30,7 +30,8 @@ def releases(infra: InfraCluster) -> Mapping[str, str]:
     if infra.pods_visibility is not Visibility.PRESENT:
         same = "" if rollout.is_rolling(live) else newest
         return {name_of(node): same for node in infra.nodes}
-    image, current = ovnkube_image(live), current_pods(live, infra.pods)
+    image = ovnkube_image(live)
+    current = current_pods(live, infra.pods)
     earlier = {_hash(each): _release_of(each, image, newest) for each in infra.revisions}
     behind = rollout.behind(infra.pods, current=current, image=image)
     found = {}

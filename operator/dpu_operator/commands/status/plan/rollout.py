@@ -54,7 +54,8 @@ class RolloutFacts:
         return record._replace(facts=tuple(facts))
 
     def _pending_fact(self, entry: Obj) -> Fact:
-        host, detail = text_at(entry, "name"), text_at(entry, "message")
+        host = text_at(entry, "name")
+        detail = text_at(entry, "message")
         direction = Direction.TAKE_BACK if text_at(entry, "action") == Direction.TAKE_BACK else Direction.HAND_OVER
         reason = text_at(entry, "reason") or MOVING[direction]
         subject = f"The {direction.verb} of {host}"

@@ -24,7 +24,8 @@ from dpu_shared import firmware
 
 def operator(dpu: ServingDpu, readiness: Readiness) -> Iterator[Finding]:
     """Check that an operator runs and serves the OVNKubeConfig. Only then does the DPU learn of its host."""
-    config, owner = dpu.infra.config, dpu.infra.owner
+    config = dpu.infra.config
+    owner = dpu.infra.owner
     if readiness.operator_running is None:
         yield warning("This account may not read the operator's Lease, so it is not known whether the operator runs.")
     elif not readiness.operator_running:

@@ -34,7 +34,8 @@ def kubelet_configs(side: HostSide, present: str) -> Iterator[Finding]:
         return {name_of(each) for each in configs if selects(map_at(each, "spec", "machineConfigPoolSelector"), labels)}
 
     before = selecting(labels_of(side.live.get(Ref(MACHINE_CONFIG_POOL, None, present), {})))
-    after, (inherited, own) = selecting(labels_of(side.live[POOL_REF])), POOL_LABELS
+    after = selecting(labels_of(side.live[POOL_REF]))
+    (inherited, own) = POOL_LABELS
     for name in sorted(before - after) if after <= before else ():
         remedy = f"Create a KubeletConfig with the same settings that selects the label {own}."
         if name in selecting(dict.fromkeys(POOL_LABELS, "")):

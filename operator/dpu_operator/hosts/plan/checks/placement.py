@@ -59,8 +59,10 @@ class Placement:
     def __init__(
         self, seen: Observation, hosts: Collection[str], inventory: Inventory, accepted: Collection[str]
     ) -> None:
-        self.hosts, self.inventory = hosts, inventory
-        self._seen, self._accepted = seen, accepted
+        self.hosts = hosts
+        self.inventory = inventory
+        self._seen = seen
+        self._accepted = accepted
         self._risks = forecast(seen, hosts, inventory)
         self._spare = spare_nodes.in_tenant(seen.side.tenant, hosts)
 
@@ -116,7 +118,8 @@ def _kind(workload: str) -> str:
 
 def _describe(risks: Sequence[Risk]) -> str:
     """Describe the risks of one kind for one workload, with the remedy."""
-    first, pods = risks[0], [each.pod for each in risks if each.pod]
+    first = risks[0]
+    pods = [each.pod for each in risks if each.pod]
     subject = first.workload + (f" ({workloads.list_pods(pods)})" if pods else "")
     if first.harm is Harm.INTERRUPTED:
         return f"{subject} has no node while {first.host} reboots, and is down until that host is back."

@@ -31,7 +31,9 @@ def before_hand_over(
     host: HostState, dpu: ServingDpu | None, plan: HostsPlan, readiness: Readiness, placement: Placement
 ) -> list[CheckLine]:
     """Check everything that can be known while the host still has its own network."""
-    name, port, inventory = host.name, dict(plan.ports).get(host.name), placement.inventory
+    name = host.name
+    port = dict(plan.ports).get(host.name)
+    inventory = placement.inventory
     tenant = (failed(obstacle.message) for obstacle in refusals.tenant_obstacles(host.side))
     basics = check("tenant", tenant, "The tenant supports hosts with DPUs.")
     if basics[0].result is CheckResult.OK:

@@ -61,7 +61,8 @@ def forecast(seen: Observation, hosts: Collection[str], inventory: Inventory) ->
 class _Forecast:
     def __init__(self, seen: Observation, hosts: Collection[str], inventory: Inventory) -> None:
         self._hosts = {name: position for position, name in enumerate(hosts)}
-        self._inventory, self._hands_over = inventory, seen.infra is not None
+        self._inventory = inventory
+        self._hands_over = seen.infra is not None
         self._label = network_label(seen.side.tenant)[0]
         self._replicas = Replicas(seen.side, inventory)
         self._before = Scheduler({name: _in_service(node) for name, node in seen.nodes.items()}, inventory)
@@ -69,7 +70,8 @@ class _Forecast:
         self._after = Scheduler(nodes, inventory)
 
     def risks(self) -> Iterator[Risk]:
-        leaving, staying = [], {}
+        leaving = []
+        staying = {}
         for pod in self._inventory.all(POD):
             node = text_at(pod, "spec", "nodeName")
             if node not in self._after.nodes or has_ended(pod) or is_terminating(pod):
@@ -117,7 +119,8 @@ class _Forecast:
         return moved or any(self._hosts.get(node, -1) > position for node in self._usable(self._before, replica))
 
     def _place(self, pod: Obj, replicas: Sequence[Replica]) -> Risk | None:
-        host, workload = pod["spec"]["nodeName"], self._name(pod)
+        host = pod["spec"]["nodeName"]
+        workload = self._name(pod)
         for replica in replicas:
             places = self._places(replica)
             full = self._after.place(replica, places)
@@ -129,7 +132,8 @@ class _Forecast:
 
     def _from_template(self, workload: Obj) -> Iterator[Risk]:
         """Evaluate a DaemonSet, or a workload that has no pods now, such as a CronJob."""
-        replica, name = self._replicas.of_workload(workload), self._name(workload)
+        replica = self._replicas.of_workload(workload)
+        name = self._name(workload)
         if not self._places(replica):
             if host := next((each for each in self._usable(self._before, replica) if each in self._hosts), ""):
                 yield Risk(Harm.STRANDED, host, name, replica, obstacles=self._obstacles(replica))
@@ -177,7 +181,9 @@ def _afterwards(node: Obj, seen: Observation, *, selected: bool) -> Obj:
     moves = selected or is_in_transition(node)
     if not (moves or pool_state.is_updating(node) or is_held(node)):
         return node
-    name, labels, allocatable = name_of(node), labels_of(node), map_at(node, "status", "allocatable")
+    name = name_of(node)
+    labels = labels_of(node)
+    allocatable = map_at(node, "status", "allocatable")
     taints = _in_service(node)["spec"]["taints"]
     if moves:
         marks = dict([network_label(seen.side.tenant), (POOL_LABEL, ""), (BGP_LABEL, "")])
@@ -185,8 +191,10 @@ def _afterwards(node: Obj, seen: Observation, *, selected: bool) -> Obj:
         taints = [each for each in taints if each["key"] != HOST_LABEL]
         handing_over = text_at(node, "metadata", "annotations", PROGRESS) == HostProgress.HANDING_OVER
         if seen.infra is not None if selected else handing_over:
-            labels, taints = labels | marks, [*taints, TAINT]
-            host, port = seen.host(name), dict(seen.plan.ports).get(name)
+            labels = labels | marks
+            taints = [*taints, TAINT]
+            host = seen.host(name)
+            port = dict(seen.plan.ports).get(name)
             if port and not host.offers(FUNCTION):  # it is rebooting, or its policy is not in effect yet
                 allocatable = allocatable | {FUNCTION: port.functions - host.management_functions}
     return {

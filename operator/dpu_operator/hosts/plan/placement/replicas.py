@@ -55,7 +55,8 @@ def workload_name(obj: Obj, inventory: Inventory) -> str:
     top = [obj, *_controllers(obj, inventory)][-1]
     # An operator's resource is named only if it owns pods directly.
     owner = controller_of(top) if top["kind"] not in CONTROLLERS and not is_static(top) else {}
-    kind, name = owner.get("kind", top["kind"]), owner.get("name", name_of(top))
+    kind = owner.get("kind", top["kind"])
+    name = owner.get("name", name_of(top))
     return f"{text_at(obj, 'metadata', 'namespace')}/{kind.lower()}/{name}"
 
 
@@ -108,7 +109,8 @@ class Replicas:
         return {key.strip(): value.strip() for key, separator, value in pairs if separator}
 
     def _build(self, pod: Obj, template: Obj) -> Replica:
-        node_name, requests = text_at(template, "spec", "nodeName"), resources.requests(pod)
+        node_name = text_at(template, "spec", "nodeName")
+        requests = resources.requests(pod)
         selector = {key: value for key, value in map_at(pod, "spec", "nodeSelector").items() if key != self._served[0]}
         selector |= map_at(template, "spec", "nodeSelector")
         tolerations = [each for each in list_at(pod, "spec", "tolerations") if dig(each, "key") != HOST_LABEL]

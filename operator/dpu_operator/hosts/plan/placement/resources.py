@@ -18,7 +18,8 @@ def amounts(quantities: Obj) -> Amounts:
 
 def requests(pod: Obj) -> Amounts:
     """Return what the scheduler reserves for a pod (`PodRequests` in k8s.io/component-helpers, resource/helpers.go)."""
-    sidecars, peak = Amounts(), Amounts()
+    sidecars = Amounts()
+    peak = Amounts()
     for container in list_at(pod, "spec", "initContainers"):
         peak |= sidecars + _requested(container)
         if container.get("restartPolicy") == "Always":

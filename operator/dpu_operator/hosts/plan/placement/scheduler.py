@@ -52,7 +52,8 @@ class Scheduler:
 
     def obstacles(self, replica: Replica) -> Mapping[str, str]:
         """Return for each node what keeps the replica off even if the node is empty, or an empty string."""
-        volumes, spec = list(self._volumes(replica.pod)), replica.pod["spec"]
+        volumes = list(self._volumes(replica.pod))
+        spec = replica.pod["spec"]
         fields = [spec.get(name) for name in ("nodeName", "nodeSelector", "tolerations")]
         key = json.dumps([fields, dig(spec, "affinity", "nodeAffinity"), replica.requests, volumes])
         if key not in self._obstacles:
@@ -62,7 +63,8 @@ class Scheduler:
     def place(self, replica: Replica, candidates: Iterable[str]) -> dict[str, str]:
         """Put a replica on the first candidate that has room. If none has, return the obstacle on each."""
         rules = [*self._affinity(replica.pod), *self._anti_affinity(replica.pod), *self._spread(replica.pod)]
-        ports, found = resources.host_ports(replica.pod), {}
+        ports = resources.host_ports(replica.pod)
+        found = {}
         for node in candidates:
             taken = (
                 f"host port {one[1]}" for one in ports for other in self._ports[node] if resources.overlap(one, other)
@@ -75,7 +77,9 @@ class Scheduler:
         return found
 
     def _exclude(self, replica: Replica, volumes: list[Obj], name: str) -> Iterator[str]:
-        pod, node, pinned = replica.pod, self.nodes[name], text_at(replica.pod, "spec", "nodeName")
+        pod = replica.pod
+        node = self.nodes[name]
+        pinned = text_at(replica.pod, "spec", "nodeName")
         if pinned not in ("", name):
             yield "its nodeName"
         if not _is_selected(node, pod):
@@ -125,7 +129,8 @@ class Scheduler:
         for constraint in list_at(pod, "spec", "topologySpreadConstraints"):
             if constraint.get("whenUnsatisfiable") != "DoNotSchedule":
                 continue
-            key, selector = constraint["topologyKey"], constraint.get("labelSelector")
+            key = constraint["topologyKey"]
+            selector = constraint.get("labelSelector")
             domains = {
                 name: labels_of(node)[key]
                 for name, node in self.nodes.items()
@@ -182,6 +187,7 @@ def _taints(node: Obj, pod: Obj) -> Iterator[str]:
 
 def _reaches(node: Obj, volume: Obj) -> bool:
     """Apply `volumebinding` and `volumezone`."""
-    here, there = labels_of(node), labels_of(volume)
+    here = labels_of(node)
+    there = labels_of(volume)
     in_zone = all(here[key] in there[key].split("__") for key in _ZONE_LABELS if key in here and key in there)
     return in_zone and matches_node(dig(volume, "spec", "nodeAffinity", "required"), node)
