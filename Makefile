@@ -42,7 +42,7 @@ catalog: setup ## generate the catalog that offers the bundle in charts/olm/cata
 	@$(PY) -m tools.bundle catalog
 
 dashboards: setup ## generate the console's and Grafana's dashboards and their picture from tools/dashboards/fleet.py
-	@$(PY) -m tools.dashboards && $(PY) -m tests.install.fleets
+	@$(PY) -m tools.dashboards && $(PY) -m tests.install.fleet_metrics
 
 reference: setup ## generate the manual's reference sections from the CRD, the chart and the code
 	@$(PY) -m tools.manual

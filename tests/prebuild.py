@@ -4,7 +4,7 @@ import os
 import sys
 
 from tests.dpu.matrix.tenants import StandInTenant
-from tests.nodes.images import Images
+from tests.nodes.node_images import Images
 from tools.images import archives, debian
 from tools.images.recipe import AGENT
 from tools.lab.nodes.lab import prepare

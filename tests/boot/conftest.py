@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.boot.machine import NEEDS, Machine, push
+from tests.boot.script_sandbox import NEEDS, Machine, push
 from tools.images.registry_server import plain_registry
 from tools.programs import workstation
 

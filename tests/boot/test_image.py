@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.boot.machine import STATE, Result
+from tests.boot.script_sandbox import STATE, Result
 from tools.programs import processes
 from tools.programs.waiting import eventually
 

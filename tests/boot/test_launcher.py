@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.boot.machine import Machine
+from tests.boot.script_sandbox import Machine
 
 
 @pytest.fixture(scope="module")

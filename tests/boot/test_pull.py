@@ -3,7 +3,7 @@
 import asyncio
 import base64
 
-from tests.boot.machine import push
+from tests.boot.script_sandbox import push
 from tools.images.registry_server import PASSWORD, USER, Proxy, locked_registry, pull_secret
 from tools.lab.cluster.pki import Authority
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster import health, outage
-from tests.lab.fixtures import lab, lab_logs, running_lab
+from tests.lab.lab_fixtures import lab, lab_logs, running_lab
 from tools.lab.stage import Stage
 from tools.programs.ports import free_port
 

@@ -17,8 +17,8 @@ from tests.cluster.test_hosts_consent import create, denial, node
 from tests.cluster.test_tenant_permissions import CSR, GROUP, request
 from tests.unit.operator.plan.ovnkube.test_script_identity import IdentityBox
 from tests.unit.operator.plan.ovnkube.test_scripts import stop
+from tests.unit.operator.plan.plan_inputs import example_tenant
 from tests.unit.operator.plan.tenant.identities import decoded
-from tests.unit.operator.plan.worlds import example_tenant
 from tools.lab.cluster.client import Client, annotations_of
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.cluster.pki import Pair

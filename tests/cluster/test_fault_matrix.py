@@ -22,8 +22,8 @@ from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, UNSERVED_TAINT
 from tests.cluster import health, monitoring
 from tests.cluster.test_conditions import report
 from tests.cluster.test_root_cause import dpus_revoked
-from tests.unit.agent import worlds
-from tests.unit.cards import card
+from tests.unit.agent import example_machines
+from tests.unit.card_telemetry import card
 from tools.lab.cluster import audit, mco_rules
 from tools.lab.cluster.client import annotations_of, name_of, namespace_of
 from tools.lab.hosts import leases
@@ -78,7 +78,7 @@ def switch_off_dpu(stage):
 
 def pull_cable(stage):
     """Report what the real agent concludes from an uplink without a link."""
-    seen = worlds.healthy()
+    seen = example_machines.healthy()
     netdevs = tuple(replace(each, operstate="down") if each.name == "p0" else each for each in seen.netdevs)
     found = verdict(plan(replace(seen, netdevs=netdevs)))
     report(stage, DPU, found.state, found.message, card=card(link="no carrier"), cuts_host_off=found.cuts_host_off)

@@ -7,7 +7,7 @@ import yaml
 
 from dpu_operator import cli
 from tests.cluster import health
-from tests.unit.operator.stage import network_attachment
+from tests.unit.operator.operator_stage import network_attachment
 from tools.lab.cluster.client import ApiError, Client
 from tools.lab.hosts.workers import ATTACHMENT
 from tools.lab.stage import config

@@ -9,7 +9,7 @@ import pytest
 
 from dpu_shared.node_report import NodeReport, State
 from tests.cluster import monitoring
-from tests.unit.cards import FUNCTION, RUNNING, UPDATE, card
+from tests.unit.card_telemetry import FUNCTION, RUNNING, UPDATE, card
 from tests.unit.operator.report.test_metrics import scraped
 from tools.lab.lab import DPUS
 from tools.lab.stage import PODS_SECRET, SECRET

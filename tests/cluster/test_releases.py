@@ -9,7 +9,7 @@ import yaml
 
 from dpu_operator.model.clusters import TenantKey
 from tests.unit.operator.plan.ovnkube import release_tenants
-from tests.unit.operator.plan.worlds import example_infra, planned, with_kubeconfig, with_object
+from tests.unit.operator.plan.plan_inputs import example_infra, planned, with_kubeconfig, with_object
 from tools.programs import binaries
 
 NAMESPACE = "rendered"

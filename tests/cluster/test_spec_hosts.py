@@ -20,7 +20,7 @@ from dpu_operator.plan.nodes.host_label import FAILURE
 from tests.cluster import health, root_cause
 from tests.cluster.printed_files import follow_comments
 from tests.cluster.test_conditions import report
-from tests.install.releases import Release
+from tests.install.earlier_releases import Release
 from tools import yamlfiles
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import ApiError, Client, is_ready, kind_of, name_of, namespace_of

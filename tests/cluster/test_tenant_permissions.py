@@ -18,8 +18,8 @@ from cryptography.x509.oid import NameOID
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT
 from tests.cluster import health
 from tests.unit.operator.plan.ovnkube.test_scripts import Box
+from tests.unit.operator.plan.plan_inputs import planned
 from tests.unit.operator.plan.tenant.identities import decoded, infra_with, with_identity
-from tests.unit.operator.plan.worlds import planned
 from tools.lab import operator_run
 from tools.lab.cluster import audit
 from tools.lab.cluster.client import Client, kind_of, name_of, namespace_of

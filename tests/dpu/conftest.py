@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.dpu.fixtures import describe, dpu_place, dpu_vm, running_dpu_vm, shared_dpu_vm
+from tests.dpu.dpu_fixtures import describe, dpu_place, dpu_vm, running_dpu_vm, shared_dpu_vm
 from tools.programs.errors import LabError
 from tools.virtual_dpu.qemu.vm import DpuVm
 

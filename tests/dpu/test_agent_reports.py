@@ -10,7 +10,7 @@ from dpu_shared import node_report
 from dpu_shared.card_report import CardReport, Firmware, FunctionReport, HealthReporter, Link, Settings
 from dpu_shared.node_report import State, believed
 from dpu_shared.steps import Disruption
-from tests.unit.cards import RUNNING, UPDATE
+from tests.unit.card_telemetry import RUNNING, UPDATE
 from tools.lab.cluster.controlplane import ControlPlane
 from tools.lab.kubelets import simulated_nodes
 from tools.programs.waiting import eventually

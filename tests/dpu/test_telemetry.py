@@ -3,7 +3,7 @@
 import pytest
 
 from tests.cluster import health, monitoring
-from tests.unit.cards import RUNNING, UPDATE
+from tests.unit.card_telemetry import RUNNING, UPDATE
 from tools.lab.lab import DPUS, Lab
 from tools.lab.stage import Stage
 from tools.programs.ports import free_port

@@ -10,8 +10,8 @@ import os
 import pytest
 
 from dpu_agent.model.observation import HOST_OFPORT_KEY, OWNER
-from tests.dpu.matrix.site import Site
 from tests.dpu.matrix.tenants import RealTenant, StandInTenant
+from tests.dpu.matrix.traffic_site import Site
 from tools.virtual_dpu import dpu
 from tools.virtual_dpu.dpu import HOST_PORT
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, WIRE_ADDRESS

@@ -17,7 +17,7 @@ import pytest
 import yaml
 
 from dpu_shared import __version__
-from tests.boot.machine import mirrored
+from tests.boot.script_sandbox import mirrored
 from tests.install.test_bundle import properties
 from tests.unit.docpages import blocks, page, section
 from tools.images import archives, contents, recipe

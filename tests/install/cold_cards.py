@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from dpu_agent.model.snapshot import node_report
 from dpu_shared.node_report import HOST_DRAINED
-from tests.unit.agent import fakes, worlds
+from tests.unit.agent import example_machines, fakes
 from tools.lab.cluster import daemon_rules, mco, mco_rules
 from tools.lab.cluster.client import annotations_of, name_of
 from tools.lab.kubelets.simulated_nodes import SIMULATED_AGENT
@@ -21,7 +21,7 @@ class Agent:
     def __init__(self, folder, boot):
         self._boot = boot
         self._booted_at = dt.datetime.now(dt.UTC)
-        self._bench = fakes.Bench(folder, replace(worlds.first_boot(), boot_id=boot))
+        self._bench = fakes.Bench(folder, replace(example_machines.first_boot(), boot_id=boot))
         self._reported = None
 
     def run_once(self, admin, node):

@@ -17,7 +17,8 @@ from dpu_operator.plan import with_hosts
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.node_report import CARD, State
-from tests.unit.cards import UPDATE, card
+from tests.unit.card_telemetry import UPDATE, card
+from tests.unit.operator.example_world import NOW, healthy
 from tests.unit.operator.plan.conditions.test_transitions import (
     MCO,
     expiring,
@@ -37,9 +38,8 @@ from tests.unit.operator.plan.health.faults import (
     use_functions,
 )
 from tests.unit.operator.plan.maintenance.test_reboots import pod, rebooted
-from tests.unit.operator.plan.partial.simulation import CORDON, at
-from tests.unit.operator.plan.worlds import with_object
-from tests.unit.operator.worlds import NOW, healthy
+from tests.unit.operator.plan.partial.fleet_events import CORDON, at
+from tests.unit.operator.plan.plan_inputs import with_object
 from tools.lab.stage import CHARTS
 from tools.programs.promtool import promtool
 

@@ -3,8 +3,8 @@
 import pytest
 
 from dpu_operator import __version__
-from tests.install.fleets import FAULTY, HEALTHY, MINUTES, PICTURE, REPLACED, ago, picture, scrapes
-from tests.unit.cards import RUNNING, UPDATE
+from tests.install.fleet_metrics import FAULTY, HEALTHY, MINUTES, PICTURE, REPLACED, ago, picture, scrapes
+from tests.unit.card_telemetry import RUNNING, UPDATE
 from tools.dashboards.fleet import FLEET
 from tools.dashboards.panels import Lines, Number, Table, queries
 from tools.programs.prometheus import serving

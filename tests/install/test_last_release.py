@@ -9,9 +9,9 @@ import pytest
 import yaml
 
 from tests.cluster.test_maintenance import SHOP, cordoned
+from tests.install.earlier_releases import Release
 from tests.install.helm import RELEASE
 from tests.install.reader import Reader
-from tests.install.releases import Release
 from tests.install.test_docs import ADD_TENANT, pods_on, reader
 from tests.install.test_releases import ADMIN, agents, install, site, stage, wait_until_served
 from tests.install.test_topic_pages import OFFLOAD_CONFIG

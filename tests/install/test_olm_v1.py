@@ -14,10 +14,10 @@ import yaml
 from dpu_shared import __version__
 from tests.cluster import health
 from tests.install.conftest import openshift_site
+from tests.install.earlier_releases import Release
 from tests.install.helm import RELEASE
 from tests.install.isolated import isolated_programs
 from tests.install.reader import Reader
-from tests.install.releases import Release
 from tests.install.shell import Shell
 from tests.install.test_olm import OPERATOR_IMAGE, bind, version
 from tools import bundle, yamlfiles

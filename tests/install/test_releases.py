@@ -7,9 +7,9 @@ import pytest
 
 from tests.cluster.test_maintenance import SHOP, controllers_in, cordoned, run_pod, switch
 from tests.install.conftest import openshift_site
+from tests.install.earlier_releases import Agents, Release
 from tests.install.helm import RELEASE
 from tests.install.reader import Reader
-from tests.install.releases import Agents, Release
 from tests.install.test_docs import ADD_TENANT, DPU_LABELS, reader
 from tests.unit.docpages import code_spans, page, section
 from tools.lab.cluster import mco

@@ -12,7 +12,7 @@ import pytest
 
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
-from tests.unit.agent import worlds
+from tests.unit.agent import example_machines
 from tools.lab.demo_steps import wrapped
 from tools.lab.hosts import agents
 from tools.programs import binaries, directories, processes
@@ -80,7 +80,7 @@ def test_demo_shows_its_story_and_cleans_up(run):
 
 
 def test_pulled_cable_has_the_real_agents_message():
-    seen = worlds.healthy()
+    seen = example_machines.healthy()
     netdevs = tuple(replace(each, operstate="down") if each.name == "p0" else each for each in seen.netdevs)
     assert verdict(plan(replace(seen, netdevs=netdevs))).message == agents.NO_CABLE
 

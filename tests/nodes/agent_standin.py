@@ -12,7 +12,7 @@ from pathlib import Path
 from dpu_agent import cli
 from dpu_agent.commands import run
 from dpu_agent.dpu import real
-from tests.unit.agent import fakes, worlds
+from tests.unit.agent import example_machines, fakes
 
 HOST_OFF = "/etc/host-is-off"
 """While the node has this file, the card has no representor of the host, and the agent is not ready."""
@@ -20,8 +20,8 @@ HOST_OFF = "/etc/host-is-off"
 
 def current_world():
     # The pod's own /proc has the boot ID of the machine that runs the tests.
-    world = replace(worlds.healthy(), boot_id=Path("/run/boot_id").read_text().strip())
-    return worlds.without_host_pf(world, worlds.F0) if Path(f"/host{HOST_OFF}").exists() else world
+    world = replace(example_machines.healthy(), boot_id=Path("/run/boot_id").read_text().strip())
+    return example_machines.without_host_pf(world, example_machines.F0) if Path(f"/host{HOST_OFF}").exists() else world
 
 
 def follow(part):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.nodes.site import opened, serve_one_host
+from tests.nodes.node_site import opened, serve_one_host
 
 
 @pytest.fixture(scope="module")

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.nodes.images import REGISTRY
-from tests.nodes.site import DPU, HOST, SPACE, containers, opened
+from tests.nodes.node_images import REGISTRY
+from tests.nodes.node_site import DPU, HOST, SPACE, containers, opened
 from tools.lab.cluster.client import is_ready
 from tools.lab.nodes.virtual import VirtualNode
 from tools.virtual_dpu import dpu

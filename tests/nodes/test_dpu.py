@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 
 from tests.nodes.agent_standin import HOST_OFF
-from tests.nodes.images import OVNKUBE_FAULT
-from tests.nodes.site import DPU, HOST, SPACE, containers
+from tests.nodes.node_images import OVNKUBE_FAULT
+from tests.nodes.node_site import DPU, HOST, SPACE, containers
 from tools.lab.cluster.client import is_ready, name_of
 from tools.lab.nodes import join
 

@@ -5,8 +5,8 @@ import time
 import pytest
 
 from tests.install.helm import RELEASE
-from tests.nodes.images import REGISTRY
-from tests.nodes.site import SPACE, containers
+from tests.nodes.node_images import REGISTRY
+from tests.nodes.node_site import SPACE, containers
 from tools.lab.cluster.client import is_ready, name_of
 from tools.lab.stage import CONFIG
 

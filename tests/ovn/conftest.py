@@ -5,7 +5,7 @@ import pytest
 from tests.ovn import image
 from tests.ovn.dpu import Dpu
 from tests.ovn.zone import Zone
-from tests.unit.operator.plan.worlds import planned
+from tests.unit.operator.plan.plan_inputs import planned
 
 
 @pytest.fixture(scope="session")

@@ -4,7 +4,7 @@ import pytest
 
 from dpu_operator.plan.ovnkube.daemonset import SB_PORT
 from tests.ovn.dpu import KUBELET_IP, SYSTEM_ID, TENANT_NODE, map_dpu
-from tests.unit.operator.plan.worlds import central_tenant, example_infra, planned
+from tests.unit.operator.plan.plan_inputs import central_tenant, example_infra, planned
 from tools.lab.cluster.pki import Authority
 from tools.programs.waiting import eventually
 

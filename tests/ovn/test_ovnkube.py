@@ -15,7 +15,7 @@ from tests.ovn.dpu import KUBELET_IP, TENANT_NODE, map_dpu
 from tests.ovn.image import put_ovnkube
 from tests.ovn.ovnkube_options import FLAGS, RELEASES
 from tests.ovn.zone import PROGRAMS
-from tests.unit.operator.plan.worlds import at_release, central_tenant, example_infra, example_tenant, planned
+from tests.unit.operator.plan.plan_inputs import at_release, central_tenant, example_infra, example_tenant, planned
 from tools.programs.waiting import eventually
 
 PROVISIONED = "198.51.100.77"

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.pod_path.lab import traffic
-from tests.pod_path.lab.site import opened
+from tests.pod_path.lab.pod_path_site import opened
 
 
 @pytest.fixture(scope="module")

@@ -5,7 +5,7 @@ import datetime as dt
 
 import pytest
 
-from tests.nodes.site import HOST
+from tests.nodes.node_site import HOST
 from tests.pod_path.lab import traffic
 from tests.pod_path.lab.machines import WORKER
 from tests.pod_path.lab.workloads import SHOP

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from tests.nodes.site import containers
+from tests.nodes.node_site import containers
 from tests.pod_path.lab import traffic, workloads
 from tools.lab.cluster.client import name_of
 

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from tests.nodes.site import HOST
+from tests.nodes.node_site import HOST
 from tests.ovn.namespaces import fetch_name, in_namespace, network_of
 from tests.pod_path.lab import traffic
 from tests.pod_path.lab.guest.checksums import disable_offload

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.nodes.site import HOST
+from tests.nodes.node_site import HOST
 from tests.pod_path.lab import traffic
 
 TENANT_OPTIONS = ("--dpu-credential=token",)

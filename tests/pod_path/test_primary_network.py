@@ -8,12 +8,12 @@ import pytest
 import yaml
 
 from dpu_operator.hosts.plan.virtual_functions import PRIMARY_LABEL
-from tests.nodes.site import HOST
+from tests.nodes.node_site import HOST
 from tests.ovn.namespaces import fetch_name
 from tests.pod_path.lab import traffic, workloads
-from tests.pod_path.lab.images import Ovnkube
 from tests.pod_path.lab.machines import WORKER
-from tests.pod_path.lab.site import opened
+from tests.pod_path.lab.neighbour_images import Ovnkube
+from tests.pod_path.lab.pod_path_site import opened
 from tests.unit.docpages import blocks, page
 
 ATTACHMENT = "k8s.cni.cncf.io/v1/NetworkAttachmentDefinition"

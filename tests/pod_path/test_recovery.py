@@ -8,9 +8,9 @@ import time
 
 import pytest
 
-from tests.install.releases import Release
-from tests.nodes.images import REGISTRY
-from tests.nodes.site import DPU, HOST
+from tests.install.earlier_releases import Release
+from tests.nodes.node_images import REGISTRY
+from tests.nodes.node_site import DPU, HOST
 from tests.pod_path.lab import card, traffic, workloads
 from tests.pod_path.lab.traffic import ON_HOST, ON_WORKER
 from tools.lab.cluster.client import is_ready, name_of

@@ -7,11 +7,11 @@ import pytest
 import yaml
 
 from dpu_operator.hosts.verify import offload, probe_objects
-from tests.nodes.site import DPU, HOST, SPACE
+from tests.nodes.node_site import DPU, HOST, SPACE
 from tests.ovn.probe_pods import name_server
 from tests.pod_path.lab import traffic
 from tests.pod_path.lab.machines import NAME_SERVER
-from tests.pod_path.lab.site import opened
+from tests.pod_path.lab.pod_path_site import opened
 from tests.pod_path.lab.traffic import ON_HOST, ON_WORKER
 from tests.pod_path.lab.workloads import SHOP
 from tools.lab.hosts import sriov_operator

@@ -31,7 +31,7 @@ from dpu_shared.node_report import NodeReport, State
 from tests import libyaml as yaml
 from tests.install import reader
 from tests.unit.docpages import ROOT, blocks, code_spans, page, prose, rows, section, without
-from tests.unit.operator.plan.worlds import infra_with
+from tests.unit.operator.plan.plan_inputs import infra_with
 from tools.lab import cli as lab_cli
 
 DOCS = sorted((ROOT / "docs").glob("*.md"))

@@ -13,10 +13,10 @@ from dpu_operator.hosts.plan.status_report import StatusBuilder
 from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
 from tests import libyaml as yaml
-from tests.unit.cards import card, node_with
+from tests.unit.card_telemetry import card, node_with
 from tests.unit.docpages import ROOT, code_spans, page, rows
+from tests.unit.operator.example_world import NOW, healthy
 from tests.unit.operator.plan.conditions.test_transitions import expiring, first_node
-from tests.unit.operator.worlds import NOW, healthy
 from tests.unit.test_docs import anchors
 
 RULES = yaml.safe_load((ROOT / "charts/dpu-network-operator/monitoring/prometheusrule.yaml").read_text())

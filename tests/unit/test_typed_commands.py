@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.matrix import exhaustive_except
+from tests.unit.exhaustive_cases import exhaustive_except
 from tests.unit.typed_commands import (
     ON_A_DPU,
     TRIALS,

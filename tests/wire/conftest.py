@@ -22,7 +22,7 @@ from dpu_operator.kube.listwatch import Broken, Changed, Listed, ListWatch
 from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import Ref
 from tests.clocks import virtual_time  # noqa: F401 - a fixture
-from tests.wire.server import TIMEOUT, Server
+from tests.wire.scripted_server import TIMEOUT, Server
 from tools.lab.cluster.pki import Authority, Pair
 from tools.programs.waiting import until
 

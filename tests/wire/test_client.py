@@ -20,7 +20,7 @@ from dpu_operator.kube.transport import Transport
 from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, NODE, SECRET
 from dpu_operator.model.objects import Ref
 from tests.wire.conftest import SHORT_TIMEOUT, TOKEN
-from tests.wire.server import config_map, hang, refusing
+from tests.wire.scripted_server import config_map, hang, refusing
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 

@@ -14,7 +14,7 @@ from dpu_agent.dpu.datapath import KEPT, VswitchdDatapath
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Flows
 from dpu_shared.card_report import FlowCounts, HostFlows
-from tests.wire.server import TIMEOUT
+from tests.wire.scripted_server import TIMEOUT
 from tools.programs.waiting import eventually
 
 FLOWS = """\

@@ -11,8 +11,8 @@ from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.delivery import machineconfig as mc
 from dpu_shared.host_config import HostConfig, Mode, Offload
 from dpu_shared.steps import Disruption
-from tests.unit.operator.plan.delivery.worlds import IMAGE, config
-from tests.unit.operator.plan.worlds import infra_with
+from tests.unit.operator.plan.delivery.healthy_infra import IMAGE, config
+from tests.unit.operator.plan.plan_inputs import infra_with
 from tools.programs import debs
 
 PROGRAM = "ignition-validate"

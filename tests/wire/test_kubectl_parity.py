@@ -20,7 +20,7 @@ from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.transport import session_as
 from dpu_shared.errors import UserError
 from tests.unit.operator.hostile_kubeconfigs import jwt
-from tests.wire.server import TIMEOUT, Server
+from tests.wire.scripted_server import TIMEOUT, Server
 from tools.programs import binaries
 
 EXEC_VERSION = "client.authentication.k8s.io/v1beta1"

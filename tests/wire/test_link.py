@@ -11,7 +11,7 @@ from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.kube.link import LinkGate, backoff
 from dpu_operator.model.clusters import LinkState
 from tests.wire.conftest import SHORT_TIMEOUT, TOKEN, WatchRecorder
-from tests.wire.server import config_map, hang, refusing
+from tests.wire.scripted_server import config_map, hang, refusing
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 

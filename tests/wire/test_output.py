@@ -8,7 +8,7 @@ from dpu_operator.kube.output import OutputLimits
 from dpu_operator.model.kinds import POD
 from dpu_operator.model.objects import Ref
 from tests.wire.conftest import TOKEN
-from tests.wire.server import refusing
+from tests.wire.scripted_server import refusing
 
 HERE = Ref(POD, "tenant", "ovnkube-node-a")
 LINES = b"".join(b"line %d\n" % number for number in range(1000))

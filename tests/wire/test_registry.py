@@ -19,7 +19,7 @@ from dpu_operator.registry.access.sources import RegistrySettings, build_sources
 from dpu_operator.registry.lookup import current_digest, look_up
 from dpu_operator.registry.resolver import Resolver
 from dpu_operator.registry.transport import RegistryTransport
-from tests.unit.operator.plan.worlds import ABSENT, TENANT_IMAGE, example_infra, example_tenant
+from tests.unit.operator.plan.plan_inputs import ABSENT, TENANT_IMAGE, example_infra, example_tenant
 from tools.images.registry_server import (
     DOCKER_LIST,
     DOCKER_MANIFEST,

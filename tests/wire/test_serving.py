@@ -13,7 +13,7 @@ from dpu_operator.controller import metrics_server
 from dpu_operator.controller.metrics_server import Endpoint, Settings
 from dpu_operator.kube import callers
 from dpu_operator.kube.callers import Callers
-from tests.wire.server import TIMEOUT
+from tests.wire.scripted_server import TIMEOUT
 from tools.programs.ports import free_port
 from tools.programs.waiting import until
 

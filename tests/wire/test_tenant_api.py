@@ -19,7 +19,7 @@ from dpu_agent.paths import Paths
 from dpu_agent.report import tenant_api
 from dpu_agent.report.tenant_api import NotCheckedError, TenantApiWatch
 from tests.wire.conftest import TOKEN
-from tests.wire.server import hang
+from tests.wire.scripted_server import hang
 from tools.lab.cluster.kubeconfig import Access
 from tools.programs import workstation
 from tools.programs.waiting import until

@@ -3,7 +3,7 @@
 import pytest
 
 from dpu_agent.dpu.udev import RULES
-from tests.unit.matrix import exhaustive_except
+from tests.unit.exhaustive_cases import exhaustive_except
 from tests.wire.udev_sandbox import Sandbox
 
 OURS = {RULES.name: RULES.read_text()}

@@ -2,6 +2,6 @@
 
 It has two real control planes (etcd and kube-apiserver each), simulated nodes, OpenShift's CRDs, a simulated
 machine-config-operator, the objects that OVN-Kubernetes creates in a tenant cluster, and fault injection for all of
-them. The test fixtures (`tests.lab.fixtures`) and the `dpu-lab` command both use this package. The operator under test
+them. The fixtures (`tests.lab.lab_fixtures`) and the `dpu-lab` command both use this package. The operator under test
 runs as a separate process.
 """

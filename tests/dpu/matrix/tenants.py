@@ -8,15 +8,15 @@ from pathlib import Path
 
 from dpu_operator.model.clusters import TenantKey
 from tests.dpu.matrix import GUEST
-from tests.nodes.images import OVN
-from tests.nodes.site import HOST
+from tests.nodes.node_images import OVN
+from tests.nodes.node_site import HOST
 from tests.ovn import image
 from tests.ovn.image import STAND_IN
 from tests.ovn.namespaces import in_namespace, network_of
 from tests.ovn.pod import Machine
 from tests.pod_path.lab import tenant_config
-from tests.pod_path.lab.images import Ovnkube
-from tests.unit.operator.plan import worlds
+from tests.pod_path.lab.neighbour_images import Ovnkube
+from tests.unit.operator.plan import plan_inputs
 from tools.lab.cluster.client import annotations_of, name_of
 from tools.lab.cluster.proxy import ProxyThread
 from tools.lab.lab import Lab
@@ -42,7 +42,7 @@ class StandInTenant:
     kubeconfig = "users: []"
 
     def __init__(self):
-        self.plan = worlds.planned()
+        self.plan = plan_inputs.planned()
         self.disk = self.build_disk()
         self._vm = None
 
@@ -89,9 +89,9 @@ class RealTenant:
         self.lab.tenant.start_controller_manager("endpointslice,serviceaccount")
         text = tenant_config.install(self.tenant, self.ovnkube, self.lab.tenant.url)
         conf = self.tenant.get("v1/ConfigMap", "ovnkube-config", NAMESPACE)
-        tenant = worlds.at_release(worlds.example_tenant(), self.ovnkube.release)
-        tenant = worlds.with_object(tenant, TenantKey.OVNKUBE_CONFIG, conf)
-        self.plan = worlds.planned(tenant, worlds.example_infra(ovnKubeImage="ovnkube"))
+        tenant = plan_inputs.at_release(plan_inputs.example_tenant(), self.ovnkube.release)
+        tenant = plan_inputs.with_object(tenant, TenantKey.OVNKUBE_CONFIG, conf)
+        self.plan = plan_inputs.planned(tenant, plan_inputs.example_infra(ovnKubeImage="ovnkube"))
         self.kubeconfig = self.lab.tenant.access("ovnkube", ("system:masters",)).kubeconfig()
         self._report_host()
         self._start_cluster_manager(folder, text)

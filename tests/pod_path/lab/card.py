@@ -15,7 +15,7 @@ from pathlib import Path
 
 from tests.pod_path.lab.guest.checksums import disable_offload
 from tests.pod_path.lab.guest.runtime_spec import DEVICES, NETDEVS, SYSFS
-from tests.unit.agent.worlds import F0, MACS
+from tests.unit.agent.example_machines import F0, MACS
 from tools.lab.nodes.network import ip
 from tools.programs.errors import LabError
 

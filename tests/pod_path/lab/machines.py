@@ -7,7 +7,7 @@ import socket
 import stat
 from pathlib import Path
 
-from tests.nodes.site import DPU, HOST
+from tests.nodes.node_site import DPU, HOST
 from tests.ovn.namespaces import in_namespace, network_of
 from tests.pod_path.lab import card as cards
 from tools.lab.cluster.proxy import ProxyThread

@@ -4,7 +4,7 @@ import contextlib
 import time
 from pathlib import Path
 
-from tests.nodes.site import HOST
+from tests.nodes.node_site import HOST
 from tests.ovn.namespaces import fetch_name, network_of
 from tests.pod_path.lab import workloads
 from tests.pod_path.lab.background import repeating

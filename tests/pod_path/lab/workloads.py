@@ -1,6 +1,6 @@
 """The tenant's workloads: servers that reply with their name, and short Jobs that connect to one."""
 
-from tests.nodes.site import HOST
+from tests.nodes.node_site import HOST
 from tests.pod_path.lab.background import repeating
 from tools.lab.cluster.client import is_ready
 from tools.lab.hosts.workers import NETWORK_LABEL

@@ -26,7 +26,7 @@ from dpu_agent.model.observation import (
 )
 from dpu_shared.host_config import HostConfig, Mode, Offload
 from dpu_shared.steps import Disruption
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 
 # Drifted machines: consistent states from which the plan must converge back to a healthy one.
 

@@ -1,4 +1,4 @@
-"""A fake machine that follows `model.py` and can be made to fail, hang or ignore actions, and a fake clock."""
+"""A fake machine that follows `machine_model.py` and can be made to fail, hang or ignore actions, and a fake clock."""
 
 from collections.abc import Callable
 from contextlib import contextmanager
@@ -33,8 +33,8 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.card_report import Firmware, HealthReporter
 from dpu_shared.host_config import PATH
-from tests.unit.agent import worlds as w
-from tests.unit.agent.model import after
+from tests.unit.agent import example_machines as w
+from tests.unit.agent.machine_model import after
 
 BUSY = MachineError("Can't change mode, E-Switch is busy.", "Take the flows away.", errno=16)
 REFUSED = MachineError("Operation not supported.", "Change the card's mode.", errno=95, terminal=True)
@@ -241,7 +241,7 @@ class Pipeline:
 
 
 def configured(root, config=None):
-    """Write the configuration file under `root`. The default is the configuration that `worlds.py` uses."""
+    """Write the configuration file under `root`. The default is that of `example_machines.py`."""
     wanted = config or w.healthy().configuration.current
     assert wanted is not None
     path = root / PATH.lstrip("/")

@@ -14,11 +14,11 @@ from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.drift import MISHAPS
 from tests.unit.agent.fakes import BUSY, REFUSED, Clock, Part, raising
 from tests.unit.agent.plan.test_prefixes import converged, unlimited
-from tests.unit.matrix import exhaustive_except
+from tests.unit.exhaustive_cases import exhaustive_except
 
 
 class PowerFailureError(Exception):
@@ -298,7 +298,7 @@ def test_mode_change_is_verified_only_after_udev():
 
 
 def test_each_action_calls_the_right_interface():
-    """The fake maps each call back to its action, and `model.py` rejects a wrong one."""
+    """The fake maps each call back to its action, and `machine_model.py` rejects a wrong one."""
     part = Part(w.portless())
     part.world = replace(part.world, ovs=Ovs(part.world.ovs.bridges, vswitchd=w.VSWITCHD) if part.world.ovs else None)
     part.world = unlimited(part.world)

@@ -15,7 +15,7 @@ from dpu_agent.commands.wiring import open_machine
 from dpu_agent.output import replay
 from dpu_shared.errors import UserError
 from dpu_shared.host_config import Mode
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 
 HEAVY = ("fastapi", "uvicorn", "pydantic", "starlette", "prometheus_client", "http.client")
 

@@ -135,7 +135,7 @@ from dpu_agent import cli
 from dpu_agent.loop import daemon, lock
 from dpu_agent.commands import wiring
 from dpu_agent.dpu import real
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.fakes import Part
 
 def hang(action):

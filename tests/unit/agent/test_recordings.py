@@ -14,7 +14,7 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.defaults import with_defaults
 from dpu_shared.host_config import Mode
 from dpu_shared.steps import Disruption
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.plan.test_prefixes import converged
 
 RECORDINGS = sorted(Path(__file__).with_name("recordings").glob("*.json"))

@@ -11,9 +11,9 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import CREDENTIAL_ANNOTATION, Ref
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import kubeconfig_name
+from tests.unit.operator.example_world import NOW, healthy, secret
 from tests.unit.operator.hostile_kubeconfigs import good, written
 from tests.unit.operator.plan.tenant.identities import kubeconfig_secret, with_identity
-from tests.unit.operator.worlds import NOW, healthy, secret
 
 SUBJECT = "CN=system:ovn-node:dpu-host-0,O=system:ovn-nodes"
 DAY = dt.timedelta(days=1)

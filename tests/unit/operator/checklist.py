@@ -13,9 +13,9 @@ from dpu_operator.observe import snapshot
 from dpu_operator.observe.snapshot import Installed
 from dpu_operator.observe.watches import dpu_permissions
 from dpu_operator.plan.pods import admission
-from tests.unit.operator.server import ApiServer
-from tests.unit.operator.stage import kubeconfig, kubeconfig_secret, tenant_objects
-from tests.unit.operator.worlds import EXAMPLES, NAMESPACE, example_infra
+from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.example_world import EXAMPLES, NAMESPACE, example_infra
+from tests.unit.operator.operator_stage import kubeconfig, kubeconfig_secret, tenant_objects
 from tools.lab.operator_run import operator_environment
 
 

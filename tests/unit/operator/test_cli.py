@@ -22,9 +22,9 @@ from dpu_operator.plan.ovnkube.script_map import scripts_name
 from dpu_shared.errors import UserError
 from tests import libyaml as yaml
 from tests.unit.operator.commands.render.test_folder import file, inspected
+from tests.unit.operator.example_world import EXAMPLES, TENANT_NAMESPACE
 from tests.unit.operator.hostile_kubeconfigs import MARK, b64, good, written
 from tests.unit.operator.plan.tenant.identities import decoded, kubeconfig_secret, webhook
-from tests.unit.operator.worlds import EXAMPLES, TENANT_NAMESPACE
 
 CONFIG = str(EXAMPLES / "ovnkubeconfig.yaml")
 TENANT = str(EXAMPLES / "tenant-4.20")

@@ -2,7 +2,7 @@
 
 import datetime as dt
 
-from tests.unit.operator.worlds import NOW
+from tests.unit.operator.example_world import NOW
 from tools.lab.hosts.pod_functions import CONNECTED, STATUS, build_request
 
 HOST = "dpu-host-0"

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from dpu_shared import node_report
 from dpu_shared.card_report import ITEM_LIMIT, SIZE_LIMIT, TEXT_LIMIT, CardReport, HealthReporter, parse
 from dpu_shared.node_report import NodeReport, State
-from tests.unit.cards import UPDATE, card
+from tests.unit.card_telemetry import UPDATE, card
 
 ANNOTATION = (
     '{"uplink":{"name":"p0","state":"up","speedMbps":25000},"ports":[{"name":"p0","state":"up","speedMbps":25000}],'

@@ -7,7 +7,7 @@ import pytest
 
 from dpu_shared.card_report import ERROR_LIMIT, SIZE_LIMIT, parse
 from dpu_shared.firmware import ENGINE, MODEL, WANTED, mode, warnings
-from tests.unit.cards import card, settings
+from tests.unit.card_telemetry import card, settings
 from tests.unit.docpages import code_spans, page
 
 SET = "`mstconfig -d 0000:03:00.0 set"

@@ -17,8 +17,8 @@ from dpu_agent.model.telemetry import Telemetry
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode
-from tests.unit.agent import worlds as w
-from tests.unit.cards import card
+from tests.unit.agent import example_machines as w
+from tests.unit.card_telemetry import card
 from tests.unit.docpages import ROOT
 
 

@@ -13,8 +13,7 @@ from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
-from tests.unit.agent.model import after
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     F0,
     F1,
     configured,
@@ -25,6 +24,7 @@ from tests.unit.agent.worlds import (
     with_netdev,
     with_running_host,
 )
+from tests.unit.agent.machine_model import after
 
 TEXT = "The kernel refused: Can't change eswitch mode when IPsec SA and/or policies are configured (EOPNOTSUPP)."
 NOTHING = DpuPlan(HostConfig())

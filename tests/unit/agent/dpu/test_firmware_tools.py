@@ -12,7 +12,7 @@ from dpu_agent.dpu import firmware
 from dpu_agent.dpu.firmware import FirmwareTools, parse_query, parse_restriction
 from dpu_agent.paths import Paths
 from dpu_shared.firmware import ENGINE, mode
-from tests.unit.cards import FUNCTION
+from tests.unit.card_telemetry import FUNCTION
 from tools.programs.waiting import eventually
 
 TABLE = """

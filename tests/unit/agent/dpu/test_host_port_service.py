@@ -12,7 +12,7 @@ from dpu_agent.model.observation import HOST_OFPORT, HOST_OFPORT_KEY, OFFLOAD_MA
 from dpu_agent.model.steps import InstallHostPortService
 from dpu_agent.plan.compose import plan
 from dpu_shared.host_config import PATH, Mode
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.fakes import BUSY, Bench, raising
 
 SETTINGS = f"BRIDGE=br-ex\nUPLINK=p0\nHOST_FUNCTION={w.F0}\nFUNCTIONS='{w.F0} {w.F1}'\nOFFLOAD=true\n"

@@ -26,9 +26,9 @@ from dpu_shared.card_report import HealthReporter
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.fakes import BUSY, Part, Pipeline, blocking, configured, raising
-from tests.unit.cards import settings
+from tests.unit.card_telemetry import settings
 from tools.programs.waiting import until
 
 REBOOT = HostConfig(max_disruption=Disruption.REBOOT)

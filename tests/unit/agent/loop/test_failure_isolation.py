@@ -13,11 +13,11 @@ from dpu_agent.loop.once import apply_once
 from dpu_agent.model.observation import EswitchMode
 from dpu_agent.model.steps import AddPort, SetOffload, SetSwitchdev
 from dpu_agent.plan.compose import plan
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.drift import MISHAPS, drifted
 from tests.unit.agent.fakes import BUSY, REFUSED, Bench, Pipeline, configured
 from tests.unit.agent.plan.test_prefixes import converged, unlimited
-from tests.unit.matrix import exhaustive_except
+from tests.unit.exhaustive_cases import exhaustive_except
 
 MAY_BLOCK = {
     "InstallRules": {"SetSwitchdev", "TriggerUdev", "SetOffload", "RestartVswitchd"},

@@ -13,7 +13,7 @@ from dpu_agent.model.steps import AddPort, SetSwitchdev
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.steps import Disruption
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.fakes import BUSY, REFUSED, Clock, Part, Pipeline, configured, raising
 
 REBOOT = HostConfig(max_disruption=Disruption.REBOOT)

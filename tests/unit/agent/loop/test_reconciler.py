@@ -17,10 +17,10 @@ from dpu_agent.model.steps import AddPort, RestartVswitchd, SetSwitchdev, Step
 from dpu_shared.host_config import PATH, HostConfig
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.drift import MISHAPS
 from tests.unit.agent.fakes import BUSY, REFUSED, Bench, Clock, configured, raising
-from tests.unit.agent.model import after
+from tests.unit.agent.machine_model import after
 
 REBOOT = HostConfig(max_disruption=Disruption.REBOOT)
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)

@@ -9,7 +9,7 @@ from dpu_agent.model.decision import Blocks, DpuPlan, DpuProblem, Failure
 from dpu_agent.model.observation import Observation
 from dpu_agent.model.steps import AddPort, PurgeFlows, SetSwitchdev, Step
 from dpu_shared.node_report import State
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 
 SWITCH = Step(SetSwitchdev(w.F0), "It is in legacy mode.")
 PORT = Step(AddPort("br-ex", "c1pf0hpf"), "It is the host PF's representor.")

@@ -11,9 +11,9 @@ from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Configuration, Flows
 from dpu_shared.card_report import FlowCounts, Link
 from dpu_shared.host_config import HostConfig, Offload
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.fakes import Clock, Part
-from tests.unit.cards import settings
+from tests.unit.card_telemetry import settings
 from tools.programs.waiting import eventually
 
 

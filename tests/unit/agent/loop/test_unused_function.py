@@ -17,7 +17,7 @@ from dpu_agent.output.replay import from_json, to_json
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import HostConfig
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.fakes import BUSY, Bench, Clock, Part, Pipeline, configured
 from tests.unit.agent.loop.test_once import Recorder
 

@@ -18,8 +18,8 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.steps import Disruption
-from tests.unit.agent import worlds as w
-from tests.unit.cards import UPDATE, card, settings
+from tests.unit.agent import example_machines as w
+from tests.unit.card_telemetry import UPDATE, card, settings
 from tests.unit.docpages import blocks, page
 from tools.programs.waiting import eventually
 

@@ -14,8 +14,8 @@ from dpu_agent.plan.known_uplink import learn_uplink
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode
 from dpu_shared.node_report import State
-from tests.unit.agent import worlds as w
-from tests.unit.agent.model import after
+from tests.unit.agent import example_machines as w
+from tests.unit.agent.machine_model import after
 
 BONDS = {"bond": w.on_bond(w.healthy()), "VLAN of a bond": w.on_vlan(w.on_bond(w.healthy()), "bond0")}
 BOND = BONDS["bond"]

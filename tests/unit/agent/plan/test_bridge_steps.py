@@ -9,8 +9,8 @@ from dpu_agent.model.steps import KeepPortNumber, PurgeFlows, RecordHostMac
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode
-from tests.unit.agent import worlds as w
-from tests.unit.agent.model import after
+from tests.unit.agent import example_machines as w
+from tests.unit.agent.machine_model import after
 
 PORT = "c1pf0hpf"
 

@@ -3,7 +3,7 @@
 from dpu_agent.model.observation import Bridge, Interface, OvsPort
 from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.card import card_report
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 
 
 def pod_functions(*bridges):

@@ -32,8 +32,7 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode, Offload
 from dpu_shared.steps import Disruption
-from tests.unit.agent.model import after
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     BLUEFIELD,
     F0,
     F1,
@@ -70,6 +69,7 @@ from tests.unit.agent.worlds import (
     with_running_host,
     without_port,
 )
+from tests.unit.agent.machine_model import after
 
 
 def step_of(found, kind):

@@ -13,7 +13,7 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.defaults import with_defaults
 from dpu_agent.plan.verdict import assumed_verdict
 from dpu_shared.host_config import HostConfig
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.docpages import ROOT
 
 STOCK_FILE = ROOT / "tests/unit/agent/recordings/virtual-stock.json"

@@ -10,7 +10,7 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.node_report import State
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 
 
 def unplugged(world, *names):

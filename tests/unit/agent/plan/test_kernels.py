@@ -11,7 +11,7 @@ from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.card import card_report
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.ports import host_pf_macs
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     F0,
     F1,
     MACS,

@@ -10,7 +10,7 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.missing_bridge import lacks_uplink
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import State
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     configured,
     foreign_port,
     healthy,

@@ -10,8 +10,8 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.offline_host import is_host_offline
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode
-from tests.unit.agent import worlds as w
-from tests.unit.agent.model import after
+from tests.unit.agent import example_machines as w
+from tests.unit.agent.machine_model import after
 
 COLD = {
     "first boot": w.first_boot(),

@@ -12,7 +12,7 @@ from dpu_agent.plan.offload_problems import unverified_uplink
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Offload
 from dpu_shared.node_report import State
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     F1,
     configured,
     healthy,

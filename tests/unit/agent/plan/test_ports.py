@@ -19,7 +19,7 @@ from dpu_agent.plan.ports import (
     rules_apply,
     uplink_names,
 )
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     BLUEFIELD,
     F0,
     F1,

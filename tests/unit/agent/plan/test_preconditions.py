@@ -11,7 +11,7 @@ from dpu_agent.plan.compose import plan
 from dpu_agent.plan.preconditions import problems
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import State
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     BLUEFIELD,
     F0,
     F1,

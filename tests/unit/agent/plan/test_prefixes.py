@@ -12,10 +12,10 @@ from dpu_agent.model.steps import AddPort, SetLink
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.steps import Disruption
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 from tests.unit.agent.drift import MISHAPS, drifted
-from tests.unit.agent.model import after, check
-from tests.unit.matrix import exhaustive_except
+from tests.unit.agent.machine_model import after, check
+from tests.unit.exhaustive_cases import exhaustive_except
 
 ROUNDS = 6
 """The maximum number of plans. Steps that depend on switchdev mode or a new name need a further plan."""

@@ -17,7 +17,7 @@ from dpu_agent.model.observation import (
 )
 from dpu_agent.plan.compose import plan
 from dpu_shared.node_report import State
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     F0,
     F1,
     configured,

@@ -7,7 +7,7 @@ import pytest
 from dpu_agent.model.observation import EswitchMode, Rules
 from dpu_agent.plan.compose import plan
 from dpu_shared.host_config import Mode
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     F0,
     F1,
     configured,

@@ -9,7 +9,7 @@ from dpu_agent.output.replay import from_json, to_json
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.underlay import needs_addresses
 from dpu_agent.plan.verdict import verdict
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 
 ADDRESS = "192.0.2.131"
 GATEWAY = "192.0.2.1"

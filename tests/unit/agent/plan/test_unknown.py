@@ -9,7 +9,7 @@ from dpu_agent.model.steps import AddPort
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.ports import uplink_names
 from dpu_agent.plan.verdict import verdict
-from tests.unit.agent import worlds as w
+from tests.unit.agent import example_machines as w
 
 
 def hung(world, address):

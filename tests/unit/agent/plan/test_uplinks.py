@@ -11,8 +11,7 @@ from dpu_agent.model.steps import AddPort, NameUplink, RestartVswitchd, SetLink,
 from dpu_agent.plan.compose import plan
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
-from tests.unit.agent.model import after
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     F0,
     F1,
     actions,
@@ -37,6 +36,7 @@ from tests.unit.agent.worlds import (
     with_port,
     without_port,
 )
+from tests.unit.agent.machine_model import after
 
 SWITCHDEVS = [SetSwitchdev(F0), SetSwitchdev(F1)]
 Change = Callable[[Observation], Observation]

@@ -11,7 +11,7 @@ from dpu_agent.plan.verdict import LIMIT, verdict
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
-from tests.unit.agent.worlds import (
+from tests.unit.agent.example_machines import (
     F0,
     configured,
     early_boot,

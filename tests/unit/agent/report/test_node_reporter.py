@@ -21,7 +21,7 @@ from dpu_agent.report.node_patch import NodePatcher, PatchError
 from dpu_agent.report.node_reporter import DRAINED_TTL, MESSAGE_LIMIT, NodeReporter, WriteIntervals, WriteSchedule
 from dpu_agent.report.tenant_api import TenantApi, TenantApiWatch
 from dpu_shared.node_report import HOST_DRAINED, TENANT_API, NodeReport, State
-from tests.unit.cards import card
+from tests.unit.card_telemetry import card
 from tools.programs.waiting import until
 
 PACING = WriteIntervals()

@@ -11,7 +11,7 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.planned import CertificateOrder
 from dpu_shared.node_certificate import ERROR, ISSUED
 from tests.unit.operator.certificates import issue, request
-from tests.unit.operator.worlds import NOW
+from tests.unit.operator.example_world import NOW
 from tools.programs.waiting import until
 
 ORDER = CertificateOrder("dpu-0", "dpu-host-0", request())

@@ -16,8 +16,8 @@ from dpu_operator.model.planned import Apply, Delete, Evict, NodeNote, Patch
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
-from tests.unit.operator.plan.maintenance.simulation import NAMESPACE, SHOP, node, pod
-from tests.unit.operator.server import ApiServer
+from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.plan.maintenance.drain_simulation import NAMESPACE, SHOP, node, pod
 
 HOST, GATE, WEB = Ref(NODE, None, "host-0"), Ref(POD, NAMESPACE, "gate"), Ref(POD, SHOP, "web")
 OWNER = f"{NAMESPACE}/cluster"

@@ -13,8 +13,8 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, SECRET, Kind
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete
-from tests.unit.operator.server import ApiServer
-from tests.unit.operator.worlds import NAMESPACE
+from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.example_world import NAMESPACE
 from tools import yamlfiles
 from tools.programs.directories import REPOSITORY
 

@@ -16,7 +16,7 @@ from dpu_operator.controller import app
 from dpu_operator.kube.access import Access
 from dpu_operator.model.kinds import OVN_KUBE_CONFIG
 from dpu_operator.model.objects import FINALIZER
-from tests.unit.operator.worlds import example_config
+from tests.unit.operator.example_world import example_config
 from tools.lab.cluster.pki import Authority
 
 wired = app

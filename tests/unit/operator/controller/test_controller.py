@@ -14,8 +14,8 @@ from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from dpu_operator.registry import resolver
 from tests.unit.operator.controller.test_planner import change
-from tests.unit.operator.stage import opened
-from tests.unit.operator.worlds import OPERAND, example_config
+from tests.unit.operator.example_world import OPERAND, example_config
+from tests.unit.operator.operator_stage import opened
 
 
 def resource(uid, space, pool):

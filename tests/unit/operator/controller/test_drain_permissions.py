@@ -7,8 +7,8 @@ from dpu_operator.model import consent
 from dpu_operator.model.kinds import NODE, POD
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.watches import dry_runs, permission_check
-from tests.unit.operator.stage import opened
-from tests.unit.operator.worlds import example_config
+from tests.unit.operator.example_world import example_config
+from tests.unit.operator.operator_stage import opened
 
 DRAINS = "HostDrainProceeds"
 

@@ -12,7 +12,7 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.shell import PLACEHOLDER, quoted
 from dpu_operator.plan.nodes.host_label import HandOver
 from tests.unit.docpages import ROOT
-from tests.unit.operator.worlds import central, example_tenant, healthy
+from tests.unit.operator.example_world import central, example_tenant, healthy
 
 COMMAND = re.compile(
     r"(?:kubectl|oc|dpu-operator|dpu-agent|ovn-\w+|ovs-\w+|systemctl|journalctl|helm) [a-z-]|\{\w+\} --"

@@ -17,8 +17,8 @@ from dpu_operator.plan.nodes.host_label import BGP_LABEL
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from tests.unit.docpages import ROOT
 from tests.unit.operator.controller.test_drain_permissions import DRAINS, drain, draining_config
-from tests.unit.operator.stage import opened
-from tests.unit.operator.worlds import TENANT_NAMESPACE, config_map
+from tests.unit.operator.example_world import TENANT_NAMESPACE, config_map
+from tests.unit.operator.operator_stage import opened
 
 SYNCED = "TenantObjectsSynced"
 SOURCE = TenantKey.OVNKUBE_CONFIG.ref(TENANT_NAMESPACE)

@@ -14,11 +14,11 @@ from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.plan import reports
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared import node_report
+from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.example_world import NAMESPACE, NOW, POOL
 from tests.unit.operator.lines import counted_lines
-from tests.unit.operator.plan.partial.simulation import at, merged, note
-from tests.unit.operator.server import ApiServer
-from tests.unit.operator.stage import card_report, kubeconfig, later, opened, stored_objects
-from tests.unit.operator.worlds import NAMESPACE, NOW, POOL
+from tests.unit.operator.operator_stage import card_report, kubeconfig, later, opened, stored_objects
+from tests.unit.operator.plan.partial.fleet_events import at, merged, note
 from tools.bench.worlds import worlds
 from tools.lab.cluster import mco_rules
 

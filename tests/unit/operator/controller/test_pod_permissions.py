@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from dpu_operator.observe.watches import dpu_permissions
-from tests.unit.operator.stage import CONFIG, kubeconfig, kubeconfig_secret, opened
+from tests.unit.operator.operator_stage import CONFIG, kubeconfig, kubeconfig_secret, opened
 
 SHORT_TIMEOUT = 0.5
 

@@ -25,10 +25,9 @@ from dpu_operator.observe import credentials
 from dpu_operator.observe.watches import pools, resource_watches
 from dpu_operator.observe.watches.infra import MachineConfigPools
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
+from tests.unit.operator.api_server import ApiServer
 from tests.unit.operator.controller.test_drain_permissions import draining_config
-from tests.unit.operator.server import ApiServer
-from tests.unit.operator.stage import CONFIG, kubeconfig, kubeconfig_secret, opened, stored_objects, tenant_objects
-from tests.unit.operator.worlds import (
+from tests.unit.operator.example_world import (
     EXAMPLES,
     IMAGE,
     NAMESPACE,
@@ -41,6 +40,14 @@ from tests.unit.operator.worlds import (
     example_config,
     foreign,
     secret,
+)
+from tests.unit.operator.operator_stage import (
+    CONFIG,
+    kubeconfig,
+    kubeconfig_secret,
+    opened,
+    stored_objects,
+    tenant_objects,
 )
 
 COPY = config_map("ovnkube-config")

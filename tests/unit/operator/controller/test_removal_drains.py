@@ -12,8 +12,8 @@ from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
 from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from tests.unit.operator.controller.test_drain_permissions import DRAINS, drain, draining_config
-from tests.unit.operator.stage import CONFIG, opened
-from tests.unit.operator.worlds import NAMESPACE
+from tests.unit.operator.example_world import NAMESPACE
+from tests.unit.operator.operator_stage import CONFIG, opened
 
 MACHINES = Ref(MACHINE_CONFIG, None, machine_config_name("dpu"))
 GATES = Ref(REPLICA_SET, NAMESPACE, GATE)

@@ -12,8 +12,8 @@ from dpu_operator.plan.maintenance.gate import FINALIZER
 from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION
 from tests.unit.operator.controller.test_drain_permissions import draining_config
 from tests.unit.operator.controller.test_removal_drains import GATES, HELD, HOST, MACHINES, deleted, gate_pod, removed
-from tests.unit.operator.stage import CONFIG, opened
-from tests.unit.operator.worlds import NAMESPACE
+from tests.unit.operator.example_world import NAMESPACE
+from tests.unit.operator.operator_stage import CONFIG, opened
 
 DELETED = {"deletionTimestamp": "2026-05-20T12:00:00Z", "annotations": {SKIP_WAIT_ANNOTATION: "true"}}
 """The metadata of a deleted resource that does not wait for its pool."""

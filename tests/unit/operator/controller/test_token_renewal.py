@@ -11,9 +11,9 @@ from dpu_operator.apply import token_renewer
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.objects import RENEWAL_ANNOTATION
+from tests.unit.operator.example_world import NOW, example_config, secret
 from tests.unit.operator.hostile_kubeconfigs import MARK, jwt
-from tests.unit.operator.stage import kubeconfig, kubeconfig_secret, later, opened
-from tests.unit.operator.worlds import NOW, example_config, secret
+from tests.unit.operator.operator_stage import kubeconfig, kubeconfig_secret, later, opened
 
 DAY = 86400
 OPERATOR, DPUS = "tenant-kubeconfig", "tenant-kubeconfig-dpus"

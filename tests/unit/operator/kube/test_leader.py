@@ -12,7 +12,7 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE, Leader, Process, Times
 from dpu_operator.model.kinds import LEASE, POD
 from dpu_operator.model.objects import Ref
-from tests.unit.operator.server import ApiServer
+from tests.unit.operator.api_server import ApiServer
 from tools.programs.waiting import until
 
 QUICK = Times(duration=1, margin=0.5, renewal=0.05, again=0.01)

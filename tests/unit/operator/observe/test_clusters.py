@@ -7,9 +7,9 @@ from dpu_operator.model.clusters import TenantKey, Visibility
 from dpu_operator.model.kinds import VALIDATING_WEBHOOK
 from dpu_operator.observe import snapshot
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR
-from tests.unit.operator.server import ApiServer
-from tests.unit.operator.stage import card_report, opened, tenant_objects
-from tests.unit.operator.worlds import AGENT, TENANT_NAMESPACE, example_config, example_infra, foreign
+from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.example_world import AGENT, TENANT_NAMESPACE, example_config, example_infra, foreign
+from tests.unit.operator.operator_stage import card_report, opened, tenant_objects
 
 WEBHOOK = {
     "apiVersion": VALIDATING_WEBHOOK.api_version,

@@ -8,7 +8,7 @@ from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.observe.snapshot import require_tenant
 from dpu_operator.plan.cluster_identity import accepting, tenant_id
 from dpu_shared.errors import UserError
-from tests.unit.operator.worlds import healthy
+from tests.unit.operator.example_world import healthy
 
 
 def swapped(cluster_id):

@@ -18,8 +18,8 @@ from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.plan.diff import retyped
 from dpu_operator.plan.ovnkube.script_map import scripts_name
 from dpu_shared.steps import Disruption
-from tests.unit.matrix import exhaustive_except
-from tests.unit.operator.worlds import (
+from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.example_world import (
     IMAGE,
     NAMESPACE,
     OPERAND,

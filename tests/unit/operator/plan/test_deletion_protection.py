@@ -9,7 +9,7 @@ from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, Visibility
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, ref_of
 from dpu_operator.plan.conditions.deletion_protected import POLICIES, TYPE
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, POOL_LABEL, PROGRESS
-from tests.unit.operator.worlds import POOL, healthy
+from tests.unit.operator.example_world import POOL, healthy
 from tools import yamlfiles
 from tools.lab.stage import CHARTS
 

@@ -8,7 +8,7 @@ import pytest
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.plan.tenant import ovnkube_conf
 from tests import libyaml as yaml
-from tests.unit.operator.plan.worlds import (
+from tests.unit.operator.plan.plan_inputs import (
     EXAMPLES,
     example_infra,
     fixture_folders,

@@ -15,9 +15,9 @@ from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan import plan
 from dpu_operator.plan.tenant import ovnkube_conf
 from tests.clocks import cpu_seconds
-from tests.unit.matrix import exhaustive_except
+from tests.unit.exhaustive_cases import exhaustive_except
 from tests.unit.operator.plan.ovnkube import release_tenants
-from tests.unit.operator.plan.worlds import example_infra, has_problem_and_hint
+from tests.unit.operator.plan.plan_inputs import example_infra, has_problem_and_hint
 
 CASES = 3000 if settings.get_current_profile_name() == "many" else 300
 """The total number of mutated tenants."""

@@ -13,7 +13,7 @@ from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION, retired
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
-from tests.unit.operator.worlds import config_map, healthy
+from tests.unit.operator.example_world import config_map, healthy
 
 TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
 SKIP_HINT = f"To skip the wait: `oc annotate ovnkubeconfig cluster -n tenant-1 {SKIP_WAIT_ANNOTATION}=true`."

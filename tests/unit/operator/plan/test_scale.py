@@ -11,9 +11,9 @@ from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.plan import plan
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.host_label import dpu_host_label
-from tests.unit.matrix import exhaustive_except
+from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.example_world import TREE
 from tests.unit.operator.lines import counted_lines
-from tests.unit.operator.worlds import TREE
 from tools.bench.worlds import worlds
 
 

@@ -2,8 +2,8 @@
 
 from dpu_operator.model.fields import annotations_of, condition, is_ready, labels_of, name_of
 from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG, MACHINE_CONFIG_POOL, POD, REPLICA_SET
-from tests.unit.operator.commands.hosts.clusters import obj
-from tests.unit.operator.protection.machines import OVNKUBE_START, is_cordoned, is_terminating, stamp
+from tests.unit.operator.hosts.unprepared_clusters import obj
+from tests.unit.operator.protection.ground_truth import OVNKUBE_START, is_cordoned, is_terminating, stamp
 from tests.unit.operator.protection.watched_server import GENERATION
 from tools.lab.cluster import mco, mco_rules
 

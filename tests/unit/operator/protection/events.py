@@ -12,9 +12,10 @@ from dpu_operator.kube.errors import Unreachable
 from dpu_operator.model.fields import annotations_of
 from dpu_operator.model.kinds import DAEMON_SET, DISRUPTION_BUDGET, MACHINE_CONFIG
 from dpu_shared.errors import UserError
-from tests.unit.operator.commands.hosts.clusters import obj
-from tests.unit.operator.commands.hosts.transition.world import SHOP
-from tests.unit.operator.protection.machines import (
+from tests.unit.operator.example_world import TENANT_NAMESPACE
+from tests.unit.operator.hosts.hand_over_world import SHOP
+from tests.unit.operator.hosts.unprepared_clusters import obj
+from tests.unit.operator.protection.ground_truth import (
     FALSE_ALARMS,
     REAL_FAULTS,
     STUCK,
@@ -25,7 +26,6 @@ from tests.unit.operator.protection.machines import (
 )
 from tests.unit.operator.protection.rules import work_on
 from tests.unit.operator.protection.served_site import IMAGE_WITH_LEASES
-from tests.unit.operator.worlds import TENANT_NAMESPACE
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.tenant.upgrade import RELEASE
 

@@ -3,7 +3,7 @@
 from collections import defaultdict
 
 from dpu_operator.model.fields import annotations_of, is_ready, name_of
-from tests.unit.operator.protection.machines import LONG_AGO, REAL_FAULTS, STUCK, effects, is_cordoned
+from tests.unit.operator.protection.ground_truth import LONG_AGO, REAL_FAULTS, STUCK, effects, is_cordoned
 
 NOTICE = 70
 """Seconds that evidence may lag behind the truth: a Lease lasts for 40, and is polled every 20."""

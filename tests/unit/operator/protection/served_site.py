@@ -15,13 +15,13 @@ from dpu_operator.model.kinds import MACHINE_CONFIG_POOL, OVN_KUBE_CONFIG, POD, 
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.observe.watches import dpu_permissions, starting_pods
 from dpu_operator.registry.resolver import Resolver
-from tests.unit.operator.commands.hosts.transition.world import LabClient
+from tests.unit.operator.example_world import NOW, example_config
+from tests.unit.operator.hosts.hand_over_world import LabClient
+from tests.unit.operator.operator_stage import Stage, kubeconfig, kubeconfig_secret
 from tests.unit.operator.protection.dpu_pool import DpuPool
-from tests.unit.operator.protection.machines import LONG_AGO, Machine, is_terminating, stamp
+from tests.unit.operator.protection.ground_truth import LONG_AGO, Machine, is_terminating, stamp
 from tests.unit.operator.protection.rules import RuleBrokenError, Rules
 from tests.unit.operator.protection.watched_server import WatchedServer
-from tests.unit.operator.stage import Stage, kubeconfig, kubeconfig_secret
-from tests.unit.operator.worlds import NOW, example_config
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.hosts import workers
 

@@ -8,10 +8,10 @@ from unittest import mock
 import pytest
 
 from dpu_operator.model.fields import condition
-from tests.unit.matrix import exhaustive_except
-from tests.unit.operator.commands.hosts.transition.world import prepared_world
+from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.hosts.hand_over_world import prepared_world
 from tests.unit.operator.protection import events
-from tests.unit.operator.protection.machines import FALSE_ALARMS, REAL_FAULTS, STUCK, effects, is_cordoned
+from tests.unit.operator.protection.ground_truth import FALSE_ALARMS, REAL_FAULTS, STUCK, effects, is_cordoned
 from tests.unit.operator.protection.rules import work_on
 from tests.unit.operator.protection.served_site import running
 from tests.unit.operator.waiting_pods import rejected

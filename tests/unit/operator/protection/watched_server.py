@@ -5,12 +5,12 @@ from collections import defaultdict
 
 from dpu_operator.model.fields import annotations_of
 from dpu_operator.model.objects import Ref
-from tests.unit.operator import server
+from tests.unit.operator import api_server
 
 GENERATION = "deprecated.daemonset.template.generation"
 
 
-class WatchedServer(server.ApiServer):
+class WatchedServer(api_server.ApiServer):
     """`on_write` gets an object before and after each patch or deletion by the product."""
 
     def __init__(self, source, now):
@@ -27,11 +27,11 @@ class WatchedServer(server.ApiServer):
 
     def change(self, obj, **patch):
         """Patch an object as another client."""
-        return self.patch_now(server.object_ref(obj), patch)
+        return self.patch_now(api_server.object_ref(obj), patch)
 
     def discard(self, obj):
         if obj is not None:
-            self.remove(server.object_ref(obj))
+            self.remove(api_server.object_ref(obj))
 
     async def merge_patch(self, ref, body, *, subresource=None, dry_run=False):
         if dry_run:
@@ -50,7 +50,7 @@ class WatchedServer(server.ApiServer):
     def _store(self, ref, fresh, live):
         """Count the changes of a DaemonSet's template, as Kubernetes' pkg/registry/apps/daemonset/strategy.go does."""
         if fresh["kind"] == "DaemonSet":
-            server._server_defaults(fresh, live)
+            api_server._server_defaults(fresh, live)
             has_changed = live is None or live["spec"]["template"] != fresh["spec"]["template"]
             count = int(annotations_of(live).get(GENERATION, 0)) + has_changed
             fresh["metadata"]["annotations"] = annotations_of(fresh) | {GENERATION: str(count)}
@@ -79,8 +79,8 @@ class WatchedServer(server.ApiServer):
                 self._check("watch", Ref(kind, namespace, name or ""))
                 if (
                     obj
-                    and server._selected(server.object_ref(obj), obj, *selection)
-                    and server._has_fields(obj, fields)
+                    and api_server._selected(api_server.object_ref(obj), obj, *selection)
+                    and api_server._has_fields(obj, fields)
                 ):
                     yield event, obj
         finally:

@@ -8,10 +8,10 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from dpu_operator.model.planned import Counts, TenantPlan
 from dpu_operator.report.metrics import LABEL_LIMIT, Metrics, Record
-from tests.unit.cards import FUNCTION, RUNNING, UPDATE, card, node_with
+from tests.unit.card_telemetry import FUNCTION, RUNNING, UPDATE, card, node_with
+from tests.unit.operator.example_world import NOW, healthy
+from tests.unit.operator.operator_stage import CONFIG, opened
 from tests.unit.operator.plan.conditions.test_transitions import credential, first_node, forgotten
-from tests.unit.operator.stage import CONFIG, opened
-from tests.unit.operator.worlds import NOW, healthy
 
 AGENT = "dpu.openshift.io/agent-"
 Samples = dict[tuple[str, ...], float]

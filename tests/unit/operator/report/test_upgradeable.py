@@ -12,8 +12,8 @@ from dpu_operator.model.planned import Condition, TenantPlan, Truth
 from dpu_operator.report import upgradeable
 from dpu_operator.report.metrics import Record
 from dpu_operator.report.upgradeable import Upgradeable, evaluate
-from tests.unit.operator.server import ApiServer
-from tests.unit.operator.worlds import NOW
+from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.example_world import NOW
 from tools.programs.waiting import until
 
 PLACE = Ref(OPERATOR_CONDITION, "dpu-network-operator", "dpu-network-operator.v1")

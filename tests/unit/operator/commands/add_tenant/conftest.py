@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.operator.commands.add_tenant.rig import Site
+from tests.unit.operator.commands.add_tenant.add_tenant_rig import Site
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from dpu_shared.errors import UserError
 from dpu_shared.node_report import HOST_PF_MACS
-from tests.unit.operator.worlds import POOL, healthy
+from tests.unit.operator.example_world import POOL, healthy
 
 HOSTS = ("dpu-host-0", "dpu-host-1", "dpu-host-2")
 MAC = "0c:42:a1:00:00:02"

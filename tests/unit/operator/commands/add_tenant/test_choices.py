@@ -13,9 +13,9 @@ from dpu_operator.model.objects import RENEWAL_ANNOTATION
 from dpu_shared.errors import UserError
 from dpu_shared.node_certificate import REQUEST
 from tests.unit.operator.certificates import annotate_dpu, world_with
+from tests.unit.operator.example_world import secret
 from tests.unit.operator.hostile_kubeconfigs import with_user
 from tests.unit.operator.plan.tenant.identities import CERTIFICATE, SECRET_NAME, infra_with
-from tests.unit.operator.worlds import secret
 
 
 def options(**given):

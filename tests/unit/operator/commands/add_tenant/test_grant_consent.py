@@ -24,8 +24,8 @@ from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref, ref_of
 from dpu_operator.plan.diff import differences
 from dpu_shared import console
 from tests.unit.operator.commands.add_tenant.test_siblings import add_sibling
-from tests.unit.operator.commands.hosts.clusters import obj, port
-from tests.unit.operator.stage import CONFIG
+from tests.unit.operator.hosts.unprepared_clusters import obj, port
+from tests.unit.operator.operator_stage import CONFIG
 from tests.unit.operator.test_cli import run
 
 GRANT = "--grant-consent"

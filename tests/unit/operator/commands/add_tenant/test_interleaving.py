@@ -9,10 +9,10 @@ from dpu_operator.hosts.plan.impersonation import ROLE_REF, impersonation_rules
 from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP
 from dpu_operator.plan.tenant.dpu_role import WITHDRAWN
-from tests.unit.operator.commands.add_tenant.rig import HOSTS, OF_DPUS, OF_OPERATOR
-from tests.unit.operator.commands.hosts.clusters import obj
-from tests.unit.operator.stage import CONFIG
-from tests.unit.operator.worlds import NAMESPACE, secret
+from tests.unit.operator.commands.add_tenant.add_tenant_rig import HOSTS, OF_DPUS, OF_OPERATOR
+from tests.unit.operator.example_world import NAMESPACE, secret
+from tests.unit.operator.hosts.unprepared_clusters import obj
+from tests.unit.operator.operator_stage import CONFIG
 
 SHUT_OUT = ("--shut-out", "dpu-2")
 NUMBERED = f"{BOOTSTRAP}-1"

@@ -11,7 +11,7 @@ from dpu_operator.observe.snapshot import Installed
 from dpu_operator.plan.cluster_identity import ACCEPT_ANNOTATION, tenant_id
 from dpu_operator.plan.field_owners import STATED
 from dpu_shared.errors import UserError
-from tests.unit.operator.worlds import NAMESPACE, healthy
+from tests.unit.operator.example_world import NAMESPACE, healthy
 from tools.lab.stage import config
 
 HOSTS = ("dpu-host-0", "dpu-host-1", "dpu-host-2")

@@ -5,10 +5,10 @@ import pytest
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.kinds import MACHINE_CONFIG_POOL, NODE
 from dpu_operator.model.objects import Ref
-from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.controller.test_token_renewal import token
-from tests.unit.operator.stage import kubeconfig, kubeconfig_secret
-from tests.unit.operator.worlds import NOW, example_config
+from tests.unit.operator.example_world import NOW, example_config
+from tests.unit.operator.hosts.unprepared_clusters import obj
+from tests.unit.operator.operator_stage import kubeconfig, kubeconfig_secret
 
 SERVER = "https://api.tenant.example:6443"
 

@@ -12,10 +12,10 @@ from dpu_operator.observe import snapshot
 from dpu_operator.plan.nodes.variables import node_env_ref
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 from dpu_shared.node_report import HOST_PF_MACS
+from tests.unit.operator.api_server import ApiServer
 from tests.unit.operator.checklist import checklist
-from tests.unit.operator.server import ApiServer
-from tests.unit.operator.stage import card_report
-from tests.unit.operator.worlds import NAMESPACE, OPERAND, healthy
+from tests.unit.operator.example_world import NAMESPACE, OPERAND, healthy
+from tests.unit.operator.operator_stage import card_report
 
 DPU = Ref(NODE, None, "dpu-1")
 MAC = "0c:42:a1:00:00:01"

@@ -12,7 +12,7 @@ from dpu_operator.commands.render import folder
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_shared.host_config import HostConfig
 from tests.unit.operator.commands.render.test_folder import CONFIG, CRD, MINIMAL, file, refusal
-from tests.unit.operator.worlds import EXAMPLES, NOW, TREE, World
+from tests.unit.operator.example_world import EXAMPLES, NOW, TREE, World
 
 
 def schema_defaults(schema):

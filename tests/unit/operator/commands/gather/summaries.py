@@ -8,7 +8,7 @@ from dpu_operator.commands.gather.plan.missing import Missing, grouped
 from dpu_operator.commands.status.plan.tenant import TenantStatus, as_data, observe
 from dpu_operator.commands.status.plan.trouble import by_conditions
 from dpu_operator.model.health import Fact, Health, State
-from tests.unit.operator.worlds import NOW
+from tests.unit.operator.example_world import NOW
 
 LINKS = ("node", "mapping", "configuration", "agent", "ovnkube", "lease", "host")
 

@@ -16,8 +16,8 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.observe.credentials import read
 from dpu_operator.observe.related_images import related_images
 from dpu_shared.errors import UserError
+from tests.unit.operator.example_world import EXAMPLES, NAMESPACE, NOW, TENANT_NAMESPACE, TREE, World
 from tests.unit.operator.hostile_kubeconfigs import MARK, b64, good, written
-from tests.unit.operator.worlds import EXAMPLES, NAMESPACE, NOW, TENANT_NAMESPACE, TREE, World
 
 CRD = Path(__file__).parents[5] / "charts/dpu-network-operator/crd/ovnkubeconfigs.dpu.openshift.io.yaml"
 CONFIG = "apiVersion: dpu.openshift.io/v1\nkind: OVNKubeConfig\nmetadata: {name: cluster}\nspec:\n"

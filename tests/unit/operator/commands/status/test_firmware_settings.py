@@ -6,7 +6,7 @@ from dpu_operator.commands.status import explain
 from dpu_operator.commands.status.plan.tenant import as_data
 from dpu_shared import node_report
 from dpu_shared.card_report import CardReport
-from tests.unit.cards import settings
+from tests.unit.card_telemetry import settings
 from tests.unit.operator.plan.health import faults
 
 

@@ -7,9 +7,9 @@ from dpu_operator.commands.status.plan import overview
 from dpu_operator.commands.status.screen import LiveView
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
-from tests.unit.operator.commands.status.situations import HOST, SPACE, Site
+from tests.unit.operator.commands.status.tenant_changes import HOST, SPACE, Site
 from tests.unit.operator.commands.status.test_status import run_status
-from tests.unit.operator.plan.partial.simulation import merged
+from tests.unit.operator.plan.partial.fleet_events import merged
 
 
 @pytest.fixture

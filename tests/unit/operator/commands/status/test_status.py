@@ -31,11 +31,11 @@ from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_shared import node_report
 from dpu_shared.errors import UserError
-from tests.unit.operator.commands.hosts.clusters import copy_of
-from tests.unit.operator.plan.partial.simulation import merged
-from tests.unit.operator.server import ApiServer
-from tests.unit.operator.stage import TIMEOUT, kubeconfig, kubeconfig_secret, tenant_objects
-from tests.unit.operator.worlds import TENANT_NAMESPACE, healthy
+from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.example_world import TENANT_NAMESPACE, healthy
+from tests.unit.operator.hosts.unprepared_clusters import copy_of
+from tests.unit.operator.operator_stage import TIMEOUT, kubeconfig, kubeconfig_secret, tenant_objects
+from tests.unit.operator.plan.partial.fleet_events import merged
 from tools.lab.cluster import mco_rules
 from tools.programs.waiting import until
 

@@ -13,7 +13,7 @@ from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from dpu_shared import node_report
 from dpu_shared.errors import UserError
-from tests.unit.operator.commands.status.situations import CONFIG, HOST, SPACE, Site
+from tests.unit.operator.commands.status.tenant_changes import CONFIG, HOST, SPACE, Site
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from dpu_operator.plan.conditions import machine_config_applied
 from dpu_operator.plan.conditions.machine_config_applied import refusal, wake_at
 from dpu_operator.plan.delivery.conflict import conflict, conflict_problem
 from dpu_shared.host_config import HostConfig, Mode
-from tests.unit.operator.plan.delivery.worlds import (
+from tests.unit.operator.plan.delivery.healthy_infra import (
     OLD,
     ROLE,
     TARGET,

@@ -8,7 +8,7 @@ import pytest
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.plan.conditions.removing import removal
 from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION
-from tests.unit.operator.plan.delivery.worlds import (
+from tests.unit.operator.plan.delivery.healthy_infra import (
     OLD,
     TARGET,
     config,

@@ -15,10 +15,10 @@ from dpu_operator.plan.pods.pace import unless_held
 from dpu_operator.plan.pods.rollout import max_unavailable_pods
 from dpu_operator.plan.pods.waiting import UnreadyDpu
 from dpu_operator.plan.tenant.topology import detect
-from tests.unit.operator.plan.conditions.situations import situation
-from tests.unit.operator.plan.delivery.worlds import healthy_infra
-from tests.unit.operator.plan.pods.releases import NEW, OLD, following, tenant
-from tests.unit.operator.plan.worlds import has_problem_and_hint, planned
+from tests.unit.operator.plan.conditions.healthy_situation import situation
+from tests.unit.operator.plan.delivery.healthy_infra import healthy_infra
+from tests.unit.operator.plan.plan_inputs import has_problem_and_hint, planned
+from tests.unit.operator.plan.pods.upgrading_tenant import NEW, OLD, following, tenant
 
 OWNER = "tenant-1/cluster"
 

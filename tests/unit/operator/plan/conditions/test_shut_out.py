@@ -8,7 +8,7 @@ from dpu_operator.commands.check.plan.prerequisites import dpu_access
 from dpu_operator.model.clusters import DpuPermissions, Seen, TenantKey, Visibility
 from dpu_operator.plan.tenant.dpu_role import SHUT_OUT, WITHDRAWN, format_shut_out
 from tests.unit.operator.certificates import world_with
-from tests.unit.operator.worlds import NOW, healthy
+from tests.unit.operator.example_world import NOW, healthy
 
 VALID = "TenantCredentialsValid"
 

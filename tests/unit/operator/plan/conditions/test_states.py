@@ -29,9 +29,9 @@ from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant.topology import Detection, Topology
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
-from tests.unit.operator.plan.conditions.situations import situation
-from tests.unit.operator.plan.delivery.worlds import NOW, config, healthy_infra, node
-from tests.unit.operator.plan.worlds import infra_with
+from tests.unit.operator.plan.conditions.healthy_situation import situation
+from tests.unit.operator.plan.delivery.healthy_infra import NOW, config, healthy_infra, node
+from tests.unit.operator.plan.plan_inputs import infra_with
 
 OWNER = "tenant-1/cluster"
 HASH = HostConfig().config_hash()

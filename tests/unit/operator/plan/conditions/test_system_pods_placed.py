@@ -8,8 +8,8 @@ import pytest
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.kinds import DAEMON_SET
+from tests.unit.operator.example_world import GOOD, NOW, healthy
 from tests.unit.operator.plan.conditions.test_transitions import first_node, misplaced, untainted
-from tests.unit.operator.worlds import GOOD, NOW, healthy
 from tools.lab.cluster import mco_rules
 
 PLACED, APPLIED = "SystemPodsPlaced", "MachineConfigApplied"

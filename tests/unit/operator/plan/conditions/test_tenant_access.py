@@ -23,7 +23,7 @@ from dpu_operator.plan.conditions.tenant_credentials_valid import wake_at, warni
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant.node_identity import Identity, IdentityMethod
 from dpu_operator.report.events import is_bad
-from tests.unit.operator.plan.delivery.worlds import NOW, healthy_infra
+from tests.unit.operator.plan.delivery.healthy_infra import NOW, healthy_infra
 
 DAY = dt.timedelta(days=1)
 GOOD = Credential(seen=Visibility.PRESENT, expires=NOW + 30 * DAY, issued=NOW - 90 * DAY, what="token")

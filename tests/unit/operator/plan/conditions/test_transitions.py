@@ -12,7 +12,7 @@ from dpu_operator.model.clusters import Credential, LinkState, Seen, TenantKey, 
 from dpu_operator.model.planned import Truth
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_shared.node_report import State
-from tests.unit.operator.worlds import GOOD, NAMESPACE, NOW, OPERAND, POOL, World, config_map, foreign, healthy
+from tests.unit.operator.example_world import GOOD, NAMESPACE, NOW, OPERAND, POOL, World, config_map, foreign, healthy
 
 Break = Callable[[World], object]
 

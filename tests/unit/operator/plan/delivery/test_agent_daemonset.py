@@ -16,7 +16,7 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
 from dpu_shared import host_config
 from dpu_shared.host_config import HostConfig
-from tests.unit.operator.worlds import AGENT, GOOD, NAMESPACE, NOW, OPERAND, World, example_config, foreign
+from tests.unit.operator.example_world import AGENT, GOOD, NAMESPACE, NOW, OPERAND, World, example_config, foreign
 
 PODS = Ref(DAEMON_SET, NAMESPACE, "dpu-agent")
 GONE = Seen(Visibility.ABSENT)

@@ -13,7 +13,7 @@ from dpu_operator.plan.delivery.machineconfig import machine_config
 from dpu_shared.host_config import HostConfig, Mode
 from tests import libyaml as yaml
 from tests.unit.docpages import blocks, page
-from tests.unit.operator.plan.delivery.worlds import (
+from tests.unit.operator.plan.delivery.healthy_infra import (
     IMAGE,
     OLD,
     TARGET,
@@ -26,7 +26,7 @@ from tests.unit.operator.plan.delivery.worlds import (
     rendered,
     seen,
 )
-from tests.unit.operator.plan.worlds import infra_with
+from tests.unit.operator.plan.plan_inputs import infra_with
 
 OTHER = HostConfig(mode=Mode.REPORT_ONLY)
 FOLDER = "/etc/dpu-network-operator"

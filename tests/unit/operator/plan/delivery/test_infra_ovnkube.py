@@ -10,8 +10,8 @@ from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.observe.snapshot import Installed
+from tests.unit.operator.example_world import healthy
 from tests.unit.operator.plan.delivery.test_agent_daemonset import running
-from tests.unit.operator.worlds import healthy
 
 INFRAS = Ref(DAEMON_SET, "openshift-ovn-kubernetes", "ovnkube-node")
 

@@ -17,8 +17,8 @@ from dpu_operator.plan.delivery import machineconfig as mc
 from dpu_shared.errors import UserError
 from dpu_shared.host_config import HostConfig, Mode
 from tests import libyaml as yaml
-from tests.unit.operator.plan.delivery.worlds import IMAGE, ROLE, TREE, config, ours, rendered
-from tests.unit.operator.plan.worlds import infra_with
+from tests.unit.operator.plan.delivery.healthy_infra import IMAGE, ROLE, TREE, config, ours, rendered
+from tests.unit.operator.plan.plan_inputs import infra_with
 
 UNIT = (
     "[Unit]\nDescription=DPU agent\nAfter=network-online.target\n[Service]\nType=simple\nExecStart=/usr/bin/true\n"

@@ -9,7 +9,7 @@ from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG, NODE
 from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.plan.delivery import by_kind
 from dpu_operator.plan.delivery.conflict import conflict
-from tests.unit.operator.worlds import World, healthy
+from tests.unit.operator.example_world import World, healthy
 
 FORBIDDEN = {"conditions": [{"type": "TenantCredentialsValid", "status": "False", "reason": "SecretForbidden"}]}
 STARTED = {"topology": "interconnect"}

@@ -14,9 +14,9 @@ from dpu_operator.plan.features.table import FEATURES, Verdict
 from dpu_operator.plan.features.usage import EGRESS_LABEL, KUBEVIRT_LABEL, Facts
 from dpu_operator.plan.nodes.host_label import BGP_LABEL, DPU_HOST_LABEL
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION
-from tests.unit.operator.plan.worlds import changed, example_infra, example_tenant, has_problem_and_hint
-from tests.unit.operator.stage import network_attachment
-from tests.unit.operator.worlds import healthy
+from tests.unit.operator.example_world import healthy
+from tests.unit.operator.operator_stage import network_attachment
+from tests.unit.operator.plan.plan_inputs import changed, example_infra, example_tenant, has_problem_and_hint
 
 HOST = "dpu-host-0"
 

@@ -6,7 +6,7 @@ import pytest
 
 from dpu_operator.model.clusters import OvnNetwork, TenantKey
 from dpu_operator.plan.delivery.machineconfig import ref_of
-from tests.unit.operator.worlds import GOOD, IMAGE, OPERAND, config_map, healthy
+from tests.unit.operator.example_world import GOOD, IMAGE, OPERAND, config_map, healthy
 
 
 def with_network(world, *, primary=True):

@@ -15,8 +15,8 @@ from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_shared import node_report
 from dpu_shared.card_report import CardReport
 from dpu_shared.node_report import State as Agent
-from tests.unit.operator.plan.partial.simulation import merged, note
-from tests.unit.operator.worlds import NAMESPACE, NOW, healthy
+from tests.unit.operator.example_world import NAMESPACE, NOW, healthy
+from tests.unit.operator.plan.partial.fleet_events import merged, note
 from tools.lab.cluster import mco_rules
 
 DPU, HOST = "dpu-0", "dpu-host-0"

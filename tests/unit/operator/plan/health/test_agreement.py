@@ -23,11 +23,11 @@ from dpu_operator.plan import compose
 from dpu_operator.plan.layout import build_layout
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_operator.report.status import build_status
-from tests.unit.matrix import exhaustive_except
+from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.example_world import TREE
 from tests.unit.operator.plan.health.faults import command_view
-from tests.unit.operator.plan.health.servers import read_by_commands
-from tests.unit.operator.plan.partial.simulation import GLOBAL_CHANGES, SETUPS, SINGLE_DPU_CHANGES, SimulatedClusters
-from tests.unit.operator.worlds import TREE
+from tests.unit.operator.plan.health.served_simulation import read_by_commands
+from tests.unit.operator.plan.partial.fleet_events import GLOBAL_CHANGES, SETUPS, SINGLE_DPU_CHANGES, SimulatedClusters
 
 DPUS = 12
 CONDITIONS = {"NodesMapped": Subject.MAPPING, "HostsConfigured": Subject.AGENT, "OvnKubeReady": Subject.OVNKUBE}

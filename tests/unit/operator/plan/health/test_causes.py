@@ -11,7 +11,7 @@ from dpu_operator.plan.nodes.host_label import PROGRESS
 from tests.unit.operator.plan.conditions.test_transitions import expiring
 from tests.unit.operator.plan.health import faults
 from tests.unit.operator.plan.health.test_records import needs_link_flap, own_network
-from tests.unit.operator.plan.partial.simulation import CORDON, note
+from tests.unit.operator.plan.partial.fleet_events import CORDON, note
 
 
 def tenant_unreachable(seen):

@@ -16,11 +16,11 @@ from dpu_operator.plan.health import evidence
 from dpu_operator.plan.nodes.host_label import PROGRESS
 from dpu_shared import node_report
 from tests.unit.docpages import page
+from tests.unit.operator.example_world import NOW, OPERAND
 from tests.unit.operator.plan.health import faults
 from tests.unit.operator.plan.health.faults import DPU, HOST, patch_dpu, patch_host, record
 from tests.unit.operator.plan.health.test_records import degraded, own_network
-from tests.unit.operator.plan.partial.simulation import SimulatedClusters, at, note
-from tests.unit.operator.worlds import NOW, OPERAND
+from tests.unit.operator.plan.partial.fleet_events import SimulatedClusters, at, note
 
 NO_CONDITIONS = at("status conditions", [])
 FORBIDDEN = Seen(Visibility.FORBIDDEN)

@@ -18,10 +18,10 @@ from dpu_operator.plan.health.hosts import WITHOUT_DPU_LIMIT
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, FAILED_CHECKS, POOL_LABEL, PROGRESS
 from dpu_shared import node_report
 from tests import libyaml as yaml
+from tests.unit.operator.example_world import NOW, POOL
 from tests.unit.operator.plan.health import faults
 from tests.unit.operator.plan.health.faults import DPU, HOST, observed, patch_dpu, patch_host, record, world
-from tests.unit.operator.plan.partial.simulation import CORDON, at, note
-from tests.unit.operator.worlds import NOW, POOL
+from tests.unit.operator.plan.partial.fleet_events import CORDON, at, note
 from tools.lab.cluster import mco_rules
 
 

@@ -13,9 +13,9 @@ from dpu_operator.model.pod_waits import ListGap
 from dpu_operator.observe.scope import operand_pod, polled_pod
 from dpu_operator.plan.health.pod_connections import Waits, as_finished
 from dpu_operator.plan.maintenance.reboots import EVICT
+from tests.unit.operator.example_world import NOW
 from tests.unit.operator.plan.health import faults
 from tests.unit.operator.waiting_pods import rejected, waiting
-from tests.unit.operator.worlds import NOW
 from tools.lab.hosts.pod_functions import ADDRESSES, CONNECTED, DETAILS, STATUS
 
 WAITS = waiting("web-1")

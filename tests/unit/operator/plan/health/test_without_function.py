@@ -5,9 +5,9 @@ import datetime as dt
 
 import pytest
 
+from tests.unit.operator.example_world import NOW, healthy
 from tests.unit.operator.plan.health.faults import record
 from tests.unit.operator.plan.maintenance.test_reboots import VF, pod
-from tests.unit.operator.worlds import NOW, healthy
 
 HOST = "dpu-host-0"
 

@@ -14,8 +14,8 @@ from dpu_operator.model.kinds import DISRUPTION_BUDGET, REPLICA_SET
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.maintenance import gate
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
-from tests.unit.operator.plan.maintenance.simulation import DPUS, NAMESPACE, Simulation, pod
-from tests.unit.operator.worlds import healthy
+from tests.unit.operator.example_world import healthy
+from tests.unit.operator.plan.maintenance.drain_simulation import DPUS, NAMESPACE, Simulation, pod
 from tools.programs.waiting import eventually
 
 

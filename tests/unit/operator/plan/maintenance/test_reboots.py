@@ -14,8 +14,8 @@ from dpu_operator.observe.scope import host_pod, tenant_node
 from dpu_operator.plan.maintenance.reboots import BY_DPU, PODS_CHECKED, Rebooted, Reboots
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared import node_report
+from tests.unit.operator.example_world import NAMESPACE, NOW, healthy
 from tests.unit.operator.plan.health.faults import observed
-from tests.unit.operator.worlds import NAMESPACE, NOW, healthy
 
 BOOT = NOW - dt.timedelta(minutes=20)
 VF = "openshift.io/podvf"

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from tests.unit.operator.plan.maintenance.simulation import DPUS, Simulation
+from tests.unit.operator.plan.maintenance.drain_simulation import DPUS, Simulation
 
 PROGRESS = ("undisturbed", "undisturbed", "operator", "drain", "drain", "gates", "agent", "ovnkube", "schedule")
 FAULT_EVENTS = (

@@ -16,7 +16,7 @@ from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
 from dpu_operator.plan.maintenance.steps import AGENT_FORGETS, CORDONED_BEFORE
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
 from dpu_shared.node_report import HOST_DRAINED
-from tests.unit.operator.plan.maintenance.simulation import DPUS, NAMESPACE, Simulation, host_name, node
+from tests.unit.operator.plan.maintenance.drain_simulation import DPUS, NAMESPACE, Simulation, host_name, node
 
 HOST, DPU = Ref(NODE, None, "host-0"), Ref(NODE, None, "dpu-0")
 

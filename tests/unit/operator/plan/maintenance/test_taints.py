@@ -15,8 +15,8 @@ from dpu_operator.plan import drained_removal
 from dpu_operator.plan.maintenance import cases, taints
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
 from dpu_shared import node_report
-from tests.unit.matrix import exhaustive_except
-from tests.unit.operator.plan.partial.simulation import CORDON, LONG_AGO, OUTAGE, SimulatedClusters, at, note
+from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.plan.partial.fleet_events import CORDON, LONG_AGO, OUTAGE, SimulatedClusters, at, note
 from tools.lab.cluster import mco_rules
 
 NONE, CLOSED, EVICTED = [], ["NoSchedule"], ["NoSchedule", "NoExecute"]

@@ -9,7 +9,7 @@ from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import MappedNode, NodeMapping
 from dpu_operator.plan.nodes.variables import TenantNetwork, assignments, node_env, node_env_ref
 from dpu_operator.plan.tenant.topology import Topology
-from tests.unit.operator.plan.worlds import example_infra, example_tenant, planned
+from tests.unit.operator.plan.plan_inputs import example_infra, example_tenant, planned
 
 LABEL = "network.operator.openshift.io/dpu-host"
 UUID = "896e22c5-f40b-5128-b6f3-cb882f8a9e6f"

@@ -12,7 +12,7 @@ from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.nodes.mapping import Assignment, MappedNode, map_nodes
 from dpu_shared.node_report import HOST_PF_MACS
-from tests.unit.operator.plan.worlds import ABSENT, example_tenant, has_problem_and_hint, seen
+from tests.unit.operator.plan.plan_inputs import ABSENT, example_tenant, has_problem_and_hint, seen
 
 HOST_LABEL = "network.operator.openshift.io/dpu-host"
 TENANT = example_tenant()

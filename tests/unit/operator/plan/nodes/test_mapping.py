@@ -15,7 +15,7 @@ from dpu_operator.plan.nodes.mapping import (
     map_nodes,
 )
 from dpu_operator.plan.nodes.overrides import override_variables
-from tests.unit.operator.plan.worlds import (
+from tests.unit.operator.plan.plan_inputs import (
     ABSENT,
     at_release,
     changed,

@@ -11,8 +11,8 @@ from dpu_operator.plan.nodes.host_gateway import ADDRESS_LIMIT, Gateways
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.plan.nodes.mac_addresses import ANNOTATION_LIMIT, CLAIMANT_LIMIT, ENCAP_ANNOTATION, GATEWAY_ANNOTATION
 from dpu_shared.node_report import HOST_PF_MACS, LENGTH_LIMIT
-from tests.unit.operator.plan.worlds import example_tenant
-from tests.unit.operator.worlds import healthy
+from tests.unit.operator.example_world import healthy
+from tests.unit.operator.plan.plan_inputs import example_tenant
 
 MAC = "0c:42:a1:00:00:01"
 

@@ -14,7 +14,7 @@ from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import HASH_ANNOTATION, Ref
 from dpu_operator.plan.nodes.mapping import Assignment, MappedNode, NodeMapping
 from dpu_operator.plan.nodes.variables import PERMITTED, TenantNetwork, assignments, containers, node_env
-from tests.unit.operator.plan.worlds import ABSENT, example_infra, has_problem_and_hint, infra_with, seen
+from tests.unit.operator.plan.plan_inputs import ABSENT, example_infra, has_problem_and_hint, infra_with, seen
 
 MAPPING = NodeMapping(
     {"dpu-0": MappedNode("dpu-host-0", "annotation"), "dpu-1": MappedNode("dpu-host-1", "annotation")}

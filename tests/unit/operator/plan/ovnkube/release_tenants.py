@@ -4,7 +4,7 @@ The files are minimal rewrites, not copies. The scripts keep only what decides o
 """
 
 from dpu_operator.model.clusters import TenantKey
-from tests.unit.operator.plan.worlds import (
+from tests.unit.operator.plan.plan_inputs import (
     at_release,
     central_tenant,
     changed,

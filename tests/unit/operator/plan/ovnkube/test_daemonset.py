@@ -10,7 +10,7 @@ from dpu_operator.plan.ovnkube.daemonset import HASH_PREFIX, db_addresses, node_
 from dpu_operator.plan.ovnkube.script_map import scripts_name
 from dpu_shared.errors import UserError
 from tests import libyaml as yaml
-from tests.unit.operator.plan.worlds import (
+from tests.unit.operator.plan.plan_inputs import (
     EXAMPLES,
     INFRA_IMAGE,
     at_release,

@@ -15,7 +15,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.plan.ovnkube.image import ARCHITECTURES_ANNOTATION, ORIGIN_ANNOTATION, choose, lookups_for
 from dpu_operator.plan.ovnkube.image_search import architectures, ovnkube_image
 from dpu_operator.plan.tenant.topology import detect
-from tests.unit.operator.plan.worlds import (
+from tests.unit.operator.plan.plan_inputs import (
     ABSENT,
     FORBIDDEN,
     INFRA_IMAGE,

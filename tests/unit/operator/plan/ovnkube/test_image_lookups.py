@@ -10,7 +10,14 @@ from dpu_operator.model.image_references import Lookup, LookupNeeded
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.ovnkube.image import lookups_for
 from dpu_operator.plan.ovnkube.image_lookups import DEFAULT_RELEASES, pending, release_images, same_release
-from tests.unit.operator.plan.worlds import ABSENT, TENANT_IMAGE, changed, example_infra, example_tenant, with_object
+from tests.unit.operator.plan.plan_inputs import (
+    ABSENT,
+    TENANT_IMAGE,
+    changed,
+    example_infra,
+    example_tenant,
+    with_object,
+)
 
 DIGEST = "sha256:" + "0a" * 32
 

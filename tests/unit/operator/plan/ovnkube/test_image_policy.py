@@ -11,7 +11,7 @@ from dpu_operator.plan.ovnkube.image import choose, lookups_for
 from dpu_operator.plan.ovnkube.image_policy import ImagePolicy
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, detect
-from tests.unit.operator.worlds import OPERAND, World, healthy
+from tests.unit.operator.example_world import OPERAND, World, healthy
 
 DIGEST = "sha256:" + "ab" * 32
 FOREIGN = f"registry.example.com/anybody/anything@{DIGEST}"

@@ -14,7 +14,7 @@ from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.objects import content_hash, manifest, meta, stamp
 from dpu_operator.plan.ovnkube.namespace_objects import possible_objects
 from dpu_operator.plan.ovnkube.script_map import scripts_name
-from tests.unit.operator.plan.worlds import (
+from tests.unit.operator.plan.plan_inputs import (
     ABSENT,
     FORBIDDEN,
     at_release,

@@ -7,7 +7,7 @@ from dpu_operator.plan.tenant.ovnkube_conf import fits, parse, values
 from tests.ovn.ovnkube_options import FLAGS, KEYS
 from tests.unit.operator.plan.ovnkube import release_tenants
 from tests.unit.operator.plan.ovnkube.ovnkube_model import BUILDS_BY_RELEASE
-from tests.unit.operator.plan.worlds import example_infra, planned
+from tests.unit.operator.plan.plan_inputs import example_infra, planned
 
 GOOD = {
     "int": ("-1", "0", "7"),

@@ -14,7 +14,7 @@ from dpu_operator.plan.ovnkube.settings import DpuSettings
 from dpu_operator.plan.tenant import ovnkube_conf
 from tests import libyaml as yaml
 from tests.unit.operator.plan.ovnkube import release_tenants
-from tests.unit.operator.plan.worlds import changed, example_infra, has_problem_and_hint, planned, with_object
+from tests.unit.operator.plan.plan_inputs import changed, example_infra, has_problem_and_hint, planned, with_object
 
 SNAPSHOTS = Path(__file__).parent / "snapshots"
 CENTRAL = ("4.10", "4.11", "4.12", "4.13")

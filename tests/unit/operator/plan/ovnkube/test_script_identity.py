@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT
-from tests.unit.matrix import exhaustive_except
+from tests.unit.exhaustive_cases import exhaustive_except
 from tests.unit.operator.hostile_kubeconfigs import CA, OTHER_CA, with_user
 from tests.unit.operator.plan.ovnkube.tenant_api import TenantApi, serving
 from tests.unit.operator.plan.ovnkube.test_scripts import LINGER, Box, argv, option, stop
+from tests.unit.operator.plan.plan_inputs import at_release, example_tenant, planned, single_zone_tenant
 from tests.unit.operator.plan.tenant.identities import CERTIFICATE, decoded, infra_with, with_identity
-from tests.unit.operator.plan.worlds import at_release, example_tenant, planned, single_zone_tenant
 from tools.programs.waiting import eventually
 
 TOPOLOGIES = {

@@ -15,8 +15,8 @@ import pytest
 
 from dpu_operator.plan.objects import scripts
 from dpu_operator.plan.pods import symptoms
-from tests.unit.matrix import exhaustive_except
-from tests.unit.operator.plan.worlds import (
+from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.plan.plan_inputs import (
     at_release,
     central_tenant,
     example_infra,

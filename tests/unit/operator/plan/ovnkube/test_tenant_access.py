@@ -7,11 +7,11 @@ import pytest
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import bootstrap_secret
 from dpu_operator.switch_watcher import tenant_access
 from dpu_operator.switch_watcher.tenant_access import AccessResult
+from tests.unit.operator.example_world import healthy, secret
 from tests.unit.operator.hostile_kubeconfigs import CA, OTHER_CA, b64, with_cluster, with_user
 from tests.unit.operator.plan.ovnkube.tenant_api import Proxy, TenantApi, serving
+from tests.unit.operator.plan.plan_inputs import example_tenant, planned
 from tests.unit.operator.plan.tenant.identities import CERTIFICATE, decoded, infra_with, with_identity
-from tests.unit.operator.plan.worlds import example_tenant, planned
-from tests.unit.operator.worlds import healthy, secret
 
 
 @pytest.mark.parametrize("tenant", [example_tenant, with_identity])

@@ -10,7 +10,7 @@ from dpu_operator.model.objects import HASH_ANNOTATION, OWNER_ANNOTATION
 from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube.tenant_copies import copy_objects, copy_one, copy_ref, kept_copies, malformed, required
 from dpu_operator.plan.tenant.topology import Topology
-from tests.unit.operator.plan.worlds import (
+from tests.unit.operator.plan.plan_inputs import (
     ABSENT,
     central_tenant,
     changed,

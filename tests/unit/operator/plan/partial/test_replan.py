@@ -10,9 +10,10 @@ from hypothesis import strategies as st
 
 from dpu_operator.plan import partial_plan
 from dpu_shared import node_report
-from tests.unit.matrix import exhaustive_except
+from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.example_world import TREE, config_map, foreign
 from tests.unit.operator.lines import counted_lines
-from tests.unit.operator.plan.partial.simulation import (
+from tests.unit.operator.plan.partial.fleet_events import (
     GLOBAL_CHANGES,
     LONG_AGO,
     SETUPS,
@@ -21,7 +22,6 @@ from tests.unit.operator.plan.partial.simulation import (
     container,
     note,
 )
-from tests.unit.operator.worlds import TREE, config_map, foreign
 
 DPUS = 18
 LAST = 8

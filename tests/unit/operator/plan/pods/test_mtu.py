@@ -7,9 +7,9 @@ from dpu_operator.plan.partial.replan import full_plan
 from dpu_operator.plan.pods import underlay
 from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport, State
+from tests.unit.operator.example_world import NOW, OPERAND, TREE, config_map, healthy
 from tests.unit.operator.plan.health import faults
 from tests.unit.operator.plan.health.test_records import own_network
-from tests.unit.operator.worlds import NOW, OPERAND, TREE, config_map, healthy
 
 
 def set_tenant(world, mtu, transport=""):

@@ -8,9 +8,9 @@ import pytest
 from dpu_operator.model.clusters import TenantKey, Visibility
 from dpu_operator.model.pod_waits import StuckPod
 from dpu_operator.plan.pods import serving
-from tests.unit.matrix import exhaustive_except
-from tests.unit.operator.plan.pods.fleet import Fleet, condition, image
-from tests.unit.operator.worlds import OPERAND
+from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.example_world import OPERAND
+from tests.unit.operator.plan.pods.rollout_simulation import Fleet, condition, image
 
 BROKEN = {
     "pod": "is not ready yet",

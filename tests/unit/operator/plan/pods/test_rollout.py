@@ -16,8 +16,8 @@ from dpu_operator.plan.pods.rollout import (
     tenant_phase,
 )
 from dpu_operator.plan.tenant.topology import detect
-from tests.unit.operator.plan.pods.releases import NEW, OLD, following, tenant, workload
-from tests.unit.operator.plan.worlds import changed, has_problem_and_hint, with_object
+from tests.unit.operator.plan.plan_inputs import changed, has_problem_and_hint, with_object
+from tests.unit.operator.plan.pods.upgrading_tenant import NEW, OLD, following, tenant, workload
 
 PHASES = {
     "all is done": (tenant(), UpgradePhase.SETTLED, ""),

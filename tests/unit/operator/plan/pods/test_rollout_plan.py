@@ -8,8 +8,8 @@ from dpu_operator.model.clusters import TenantKey, Visibility
 from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.model.planned import Apply, Truth
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
+from tests.unit.operator.example_world import IMAGE, NOW, OPERAND, POOL, config_map, healthy
 from tests.unit.operator.plan.tenant.identities import webhook
-from tests.unit.operator.worlds import IMAGE, NOW, OPERAND, POOL, config_map, healthy
 
 OLD, NEW = "4.20.3", "4.21.0"
 

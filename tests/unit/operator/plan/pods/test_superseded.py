@@ -9,7 +9,7 @@ from dpu_operator.model.objects import GENERATION_ANNOTATION, OWNER_ANNOTATION
 from dpu_operator.plan.objects import scripts
 from dpu_operator.plan.ovnkube import script_map
 from tests.unit.operator.certificates import annotate_secret
-from tests.unit.operator.worlds import OPERAND, config_map, foreign, healthy, secret
+from tests.unit.operator.example_world import OPERAND, config_map, foreign, healthy, secret
 
 
 def mounted_scripts(daemon_set):

@@ -15,7 +15,7 @@ from dpu_operator.plan.pods import symptoms, underlay
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, ORDER, current_pods, next_deadline, waits, wanted_leases
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.node_report import NodeReport, State
-from tests.unit.operator.plan.worlds import example_infra, example_tenant
+from tests.unit.operator.plan.plan_inputs import example_infra, example_tenant
 
 NOW = dt.datetime(2026, 5, 20, 12, 0, tzinfo=dt.UTC)
 CONTAINERS = ("ovn-controller", "northd", "nbdb", "sbdb", "ovnkube-controller")

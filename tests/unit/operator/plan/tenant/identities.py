@@ -7,7 +7,7 @@ from dpu_operator.model.clusters import Credential, Seen, TenantKey, Visibility
 from dpu_operator.model.kinds import SECRET
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.hostile_kubeconfigs import CLIENT, b64, good, written
-from tests.unit.operator.plan.worlds import changed, example_infra, example_tenant, with_object
+from tests.unit.operator.plan.plan_inputs import changed, example_infra, example_tenant, with_object
 
 SECRET_NAME = "tenant-kubeconfig"
 CERTIFICATE = {"client-certificate-data": b64(CLIENT.cert), "client-key-data": b64(CLIENT.key)}

@@ -36,6 +36,16 @@ from tests.unit.operator.hostile_kubeconfigs import (
     with_user,
     written,
 )
+from tests.unit.operator.plan.plan_inputs import (
+    at_release,
+    central_tenant,
+    example_infra,
+    example_tenant,
+    has_problem_and_hint,
+    planned,
+    single_zone_tenant,
+    with_object,
+)
 from tests.unit.operator.plan.tenant.identities import (
     CERTIFICATE,
     decoded,
@@ -45,16 +55,6 @@ from tests.unit.operator.plan.tenant.identities import (
     with_identity,
     with_init_container,
     without_webhook_access,
-)
-from tests.unit.operator.plan.worlds import (
-    at_release,
-    central_tenant,
-    example_infra,
-    example_tenant,
-    has_problem_and_hint,
-    planned,
-    single_zone_tenant,
-    with_object,
 )
 
 INTERCONNECT, LIB, WEBHOOK = example_tenant(), TenantKey.SCRIPT_LIB, TenantKey.IDENTITY_WEBHOOK

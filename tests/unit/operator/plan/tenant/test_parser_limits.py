@@ -14,10 +14,10 @@ from dpu_operator.plan.tenant import ovnkube_conf, start_script
 from dpu_operator.plan.tenant.ovnkube_conf import DIGIT_LIMIT
 from dpu_operator.plan.tenant.start_script import passed_flags, tenant_flags
 from dpu_shared.errors import UserError
+from tests.unit.operator.example_world import healthy
 from tests.unit.operator.lines import counted_lines
 from tests.unit.operator.plan.ovnkube import release_tenants
-from tests.unit.operator.plan.worlds import changed
-from tests.unit.operator.worlds import healthy
+from tests.unit.operator.plan.plan_inputs import changed
 
 CALL = "exec ovnkube --a"
 SCRIPTS = {

@@ -11,7 +11,7 @@ from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.plan.ovnkube.flags import FLAG_RULES, Handling, followed, unknown
 from dpu_operator.plan.tenant.start_script import Passed, ovnkube_env, passed_flags, tenant_flags
 from tests.unit.operator.plan.ovnkube import release_tenants
-from tests.unit.operator.plan.worlds import (
+from tests.unit.operator.plan.plan_inputs import (
     changed,
     example_infra,
     fixture_folders,

@@ -4,7 +4,7 @@ import pytest
 
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
 from dpu_operator.plan.tenant.topology import SUPPORT, Topology, describe_supported_releases, detect, minor_of
-from tests.unit.operator.plan.worlds import (
+from tests.unit.operator.plan.plan_inputs import (
     ABSENT,
     FORBIDDEN,
     at_release,
