@@ -102,8 +102,7 @@ class PassRunner:
             await self._clusters.rest()
         messages = {name: " ".join(each.lines) for (name, _), each in self._transitions.items() if each.lines}
         checks = {**needed.drift, **self._checked}
-        steps = ((each.name, each.next_step) for each in self._transitions.values())
-        blocked = frozenset(name for name, step in steps if isinstance(step, Wait) and step.needs_administrator)
+        blocked = frozenset(each.name for each in self._transitions.values() if each.needs_administrator)
         return PassResult(
             checks, messages | waits, failed, unwritten=unwritten, settings=found.settings, blocked=blocked
         )

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TypeVar
 
-from dpu_operator.apply.eviction import EvictionState, evict
+from dpu_operator.apply.eviction import Eviction, EvictionState, evict
 from dpu_operator.hosts.model import Readiness
 from dpu_operator.hosts.observer import Observer
 from dpu_operator.hosts.plan import hand_over, steps, take_back
@@ -20,6 +20,7 @@ from dpu_operator.hosts.plan.checks.placement import Placement, is_accepted, rem
 from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import replacements
+from dpu_operator.hosts.plan.refused_evictions import RefusedEvictions
 from dpu_operator.hosts.plan.schedule import recorded_time
 from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.status_report import MESSAGE_LIMIT
@@ -108,6 +109,8 @@ class Transition:
         self._verification: asyncio.Task[list[CheckLine]] | None = None
         self._retry_at = 0.0
         """The monotonic time before which no eviction is repeated, because of a Retry-After."""
+        self._refused = RefusedEvictions((), seen.now)
+        self._is_drain_blocked = False
         self.plan(seen)
 
     @property
@@ -123,6 +126,14 @@ class Transition:
     @property
     def next_step(self) -> Step | None:
         return self.phases[0].step if self.phases else None
+
+    @property
+    def needs_administrator(self) -> bool:
+        """Whether the next step is known not to end on its own."""
+        step = self.next_step
+        if isinstance(step, Action) and step.evict:
+            return self._is_drain_blocked
+        return isinstance(step, Wait) and step.needs_administrator
 
     def messages(self, result: CheckResult) -> tuple[str, ...]:
         """Return the messages of the last checks that had this result."""
@@ -201,7 +212,7 @@ class Transition:
                     self.lines = ()
                     await self.record(api, self._claim())
                 elif isinstance(step, Action):
-                    await self._execute(api, step)
+                    await self._execute(clusters, step)
                 elif isinstance(step, Wait):
                     self.lines = [step.message]
                 elif isinstance(step, Verify):
@@ -266,11 +277,13 @@ class Transition:
         lines = list(dict.fromkeys([*earlier, *(bounded(each, MESSAGE_LIMIT) for each in warnings)]))
         return {WARNINGS: "\n".join(lines[-_SHOWN:]) if lines and self._owner else None}
 
-    async def _execute(self, api: Cluster, action: Action) -> None:
+    async def _execute(self, clusters: Observer, action: Action) -> None:
+        api = clusters.tenant
         if action.evict and time.monotonic() < self._retry_at:
             return
-        if blocked := [line for pod in action.evict if (line := await self._evict(api, pod))]:
-            self.lines = [*([] if action.patch else [action.message]), *blocked]
+        if waits := await self._evict_all(clusters, action.evict):
+            shows_action = not (action.patch or self._is_drain_blocked)
+            self.lines = [action.message, *waits] if shows_action else waits
             return
         if action.apply:
             await api.apply(ref_of(action.apply), action.apply)
@@ -291,16 +304,24 @@ class Transition:
                 raise
         return await self.record(api, annotations, action.patch)
 
-    async def _evict(self, api: Cluster, pod: Obj) -> str:
-        """Evict a pod. Return a message if that has to be repeated."""
+    async def _evict_all(self, clusters: Observer, pods: Sequence[Obj]) -> list[str]:
+        """Evict the pods. Return why that has to be repeated; what an administrator has to do comes first."""
+        now = self._seen.now
+        results = [(pod, await self._evict(clusters.tenant, pod)) for pod in pods]
+        refused = tuple(pod for pod, result in results if result.state is EvictionState.BLOCKED)
+        self._refused = self._refused.after(refused, now)
+        blockers = []
+        if self._refused.is_lasting(now):
+            blockers = self._refused.blockers(await clusters.inventory.read(partial=True), now)
+        self._is_drain_blocked = bool(blockers)
+        waits = [_eviction_wait(pod, result) for pod, result in results]
+        return [*blockers, *filter(None, waits)]
+
+    async def _evict(self, api: Cluster, pod: Obj) -> Eviction:
         meta = pod["metadata"]
         result = await evict(api, Ref(POD, meta["namespace"], meta["name"]), uid=meta["uid"])
         self._retry_at = max(self._retry_at, time.monotonic() + result.retry_after)
-        subject = {
-            EvictionState.LEAVING: f"pod {pod_name(pod)} to leave",
-            EvictionState.BLOCKED: f"permission to evict pod {pod_name(pod)}",
-        }.get(result.state)
-        return Wait(subject, f"The tenant says{steps.quoted(result.message)}.").message if subject else ""
+        return result
 
     async def _verify(self, clusters: Observer) -> None:
         """Start or poll the verification, which runs in the background, and record its result on the Node."""
@@ -368,6 +389,15 @@ async def check_all(
 async def _compute(seen: Observation, function: Callable[[], _Result]) -> _Result:
     """Call a pure function that can take seconds. In the operator, all tenants share the event loop."""
     return await asyncio.to_thread(function) if seen.by_operator else function()
+
+
+def _eviction_wait(pod: Obj, result: Eviction) -> str:
+    """Return a message if the eviction has to be repeated."""
+    subject = {
+        EvictionState.LEAVING: f"pod {pod_name(pod)} to leave",
+        EvictionState.BLOCKED: f"permission to evict pod {pod_name(pod)}",
+    }.get(result.state)
+    return Wait(subject, f"The tenant says{steps.quoted(result.message)}.").message if subject else ""
 
 
 def _messages(lines: list[CheckLine], result: CheckResult) -> tuple[str, ...]:

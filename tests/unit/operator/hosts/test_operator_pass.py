@@ -139,6 +139,48 @@ async def test_step_that_waits_for_an_administrator_is_blocked(world, operator):
     await operator.until(lambda: reasons() == ["HandingOver"])
 
 
+@pytest.mark.parametrize(
+    ("replicas", "owners", "seconds", "cause"),
+    [
+        (1, [], 30, "PodDisruptionBudget shop/db blocks the eviction of pod shop/db: it needs 1 of 1 pods. Add a"),
+        (2, [], 900, "The tenant has refused to evict pod shop/db for 15 minutes."),
+        (1, [{"kind": "Cluster", "name": "db"}], 900, "The tenant has refused to evict pod shop/db for 15 minutes."),
+    ],
+    ids=["only-replica", "other-replica-may-start", "owner-may-lift-it"],
+)
+async def test_lasting_refusal_of_an_eviction_is_blocked(world, operator, *, replicas, owners, seconds, cause):
+    budget = obj(DISRUPTION_BUDGET, "db", SHOP, spec={"selector": {"matchLabels": {"app": "db"}}})
+    budget["metadata"]["ownerReferences"] = owners
+    budget["status"] = {"expectedPods": replicas, "desiredHealthy": 1, "currentHealthy": 1}
+    world.tenant.put(budget)
+    world.tenant.put(pod("db"))
+    operator.hosts = {"names": [FIRST]}
+    await operator.until(lambda: "permission to evict" in operator.pending()[FIRST])
+
+    await operator.step(seconds - 1)
+    assert operator.status["pending"][0]["reason"] == "HandingOver"
+    await operator.step(1)
+    assert operator.status["pending"][0]["reason"] == "HostBlocked"
+    assert operator.pending()[FIRST].startswith(cause)
+
+    await world.tenant.delete(ref_of(budget))
+    await operator.step()
+    assert operator.status["pending"][0]["reason"] == "HandingOver"
+
+
+async def test_each_evicted_pod_gives_the_others_more_time(world, operator):
+    guard(world, FIRST)
+    other = world.tenant.put(pod("db"))
+    operator.hosts = {"names": [FIRST]}
+    await operator.until(lambda: "permission to evict" in operator.pending()[FIRST])
+    await operator.step(29)
+    await world.tenant.delete(ref_of(other))
+    await operator.step(29)
+    assert operator.status["pending"][0]["reason"] == "HandingOver"
+    await operator.step(30)
+    assert operator.status["pending"][0]["reason"] == "HostBlocked"
+
+
 async def test_waiting_for_a_slot_is_no_failure(world, operator):
     world.spec(SECOND, unschedulable=True)
     world.annotate(SECOND, {HELD_FOR: "other/cluster dpu-9"})

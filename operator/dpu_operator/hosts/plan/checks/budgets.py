@@ -3,7 +3,6 @@
 The findings are only warnings: operators for databases and virtual machines lift their budgets after a cordon.
 """
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from dpu_operator.hosts.model import Inventory
@@ -19,22 +18,43 @@ from dpu_operator.plan.maintenance.pods import is_terminating
 def findings(pods: Sequence[Obj], lost: Sequence[Obj], inventory: Inventory) -> Iterator[Finding]:
     """Check the budgets of one host's pods. `lost` are the pods of any host that have no node during this drain."""
     guarded = [pod for pod in pods if text_at(pod, "status", "phase") != "Pending" and not is_terminating(pod)]
-    budgets_of = defaultdict(list)
     for budget in inventory.all(DISRUPTION_BUDGET):
-        covered = [pod for pod in guarded if _covers(budget, pod)]
-        for pod in covered:
-            budgets_of[full_name(pod)].append(full_name(budget))
-        held = [pod for pod in covered if _needs_allowance(budget, pod)]
+        held = _held_pods(budget, guarded)
         if held and (why := _shortage(budget, sum(_covers(budget, pod) for pod in lost))):
             yield warning(
                 f"PodDisruptionBudget {full_name(budget)} would block the eviction of {list_pods(held)}: {why}"
             )
-    for name, budgets in budgets_of.items():
-        if len(budgets) > 1:
-            yield warning(
-                f"Pod {name} can't be evicted, because several PodDisruptionBudgets select it: {listed(budgets, 10)}. "
-                "Keep only one."
+    yield from map(warning, _overlaps(guarded, inventory))
+
+
+def blockers(refused: Sequence[Obj], inventory: Inventory) -> Iterator[str]:
+    """Yield each reason why waiting will not get these pods evicted, with its remedy."""
+    for budget in inventory.all(DISRUPTION_BUDGET):
+        held = _held_pods(budget, refused)
+        if held and _never_allows_eviction(budget):
+            why = _shortage(budget, lost=0)
+            yield f"PodDisruptionBudget {full_name(budget)} blocks the eviction of {list_pods(held)}: {why}"
+    yield from _overlaps(refused, inventory)
+
+
+def _overlaps(pods: Sequence[Obj], inventory: Inventory) -> Iterator[str]:
+    for pod in pods:
+        names = [full_name(budget) for budget in inventory.all(DISRUPTION_BUDGET) if _covers(budget, pod)]
+        if len(names) > 1:
+            yield (
+                f"Pod {full_name(pod)} can't be evicted, because several PodDisruptionBudgets select it: "
+                f"{listed(names, 10)}. Keep only one."
             )
+
+
+def _held_pods(budget: Obj, pods: Sequence[Obj]) -> list[Obj]:
+    return [pod for pod in pods if _covers(budget, pod) and _needs_allowance(budget, pod)]
+
+
+def _never_allows_eviction(budget: Obj) -> bool:
+    """Return whether a budget needs all of its pods, and has no owner that could lift it."""
+    has_owner = bool(dig(budget, "metadata", "ownerReferences"))
+    return not has_owner and _count(budget, "desiredHealthy") >= _count(budget, "expectedPods")
 
 
 def _covers(budget: Obj, pod: Obj) -> bool:
