@@ -22,7 +22,7 @@ def _rows(feature: Feature) -> Iterator[tuple[str, ...]]:
 def _releases(since: Minor, end: Minor | None) -> str:
     first = f"{since[0]}.{since[1]}"
     if end is None:
-        return f"from {first}"
+        return "from 4.23 and 5.0" if since == (4, 23) else f"from {first}"  # these two releases are counterparts
     if end[0] != since[0]:
         return f"from {first}, before {end[0]}.{end[1]}"
     return first if end[1] == since[1] + 1 else f"{first} to {end[0]}.{end[1] - 1}"

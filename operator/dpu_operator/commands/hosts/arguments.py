@@ -61,8 +61,8 @@ of each card, as the tenant's SR-IOV network operator reports them. It applies, 
 - MachineConfigPool dpu-host, and a MachineConfig that switches off Open vSwitch on its nodes
 - settings of the SR-IOV network operator and of OpenShift's network operator
 - NetworkAttachmentDefinition default/dpu, the network of the hosts' pods
-- from OpenShift 4.23 on, admission policies that give pods their virtual function, where their namespace has the label
-  dpu.openshift.io/virtual-functions
+- from OpenShift 4.23 and 5.0 on, admission policies that give pods their virtual function, where their namespace has
+  the label dpu.openshift.io/virtual-functions
 - a label on each host, and SriovNetworkNodePolicies that divide the virtual functions of its card
 
 No host loses its network through these objects. If a host cannot be prepared, the cause and remedy go to standard
@@ -253,8 +253,9 @@ def add_settings(command: ArgumentParser) -> None:
     )  # fmt: skip
     command.add_argument(
         "--primary-networks", metavar="NUMBER", type=number(0, 999),
-        help="prepare the hosts for this many primary user-defined networks (OpenShift 4.23+). Each takes a virtual\n"
-        "function of every host. It can change only while no host is handed over; default: unchanged, at first 0",
+        help="prepare the hosts for this many primary user-defined networks (from OpenShift 4.23 and 5.0 on).\n"
+        "Each takes a virtual function of every host. It can change only while no host is handed over;\n"
+        "default: unchanged, at first 0",
     )  # fmt: skip
 
 

@@ -91,7 +91,7 @@ async def _read(access: Access, ref: Ref, *, undo: bool) -> tuple[Obj, Obj]:
                 raise UserError(
                     f"{ref} has a pod network, and the tenant has no {_DAEMON_SET_POLICY} to give its pods a virtual "
                     "function on hosts only.",
-                    "From release 4.23 on, run `dpu-operator hosts prepare`. Before that, it can't run on hosts.",
+                    "From 4.23 and 5.0 on, run `dpu-operator hosts prepare`. Before that, it can't run on hosts.",
                 )
             namespace = await once.seen(cluster, Ref(NAMESPACE, None, str(ref.namespace)))
             primary = PRIMARY_LABEL in labels_of(namespace.object or {})

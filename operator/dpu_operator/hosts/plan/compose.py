@@ -108,7 +108,7 @@ def remarks(side: HostSide) -> Iterator[str]:
         namespaces = listed(list(side.labelled_namespaces))
         yield (
             f"The label {virtual_functions.NAMESPACE_LABEL} of {namespaces} has no effect "
-            "before release 4.23. Use `dpu-operator hosts workload` until then, and run "
+            "before release 4.23 or 5.0. Use `dpu-operator hosts workload` until then, and run "
             "`dpu-operator hosts prepare` after the upgrade."
         )
     if tenant_objects.blocks_device_plugin(side.live.get(SRIOV_CONFIG_REF)):

@@ -34,8 +34,8 @@ def obstacles(side: HostSide, functions: int) -> Iterator[Problem]:
         return
     if functions > 1 and not is_supported(side):
         yield host_problem(
-            "Before release 4.23, the tenant gives a host only one management function, so hosts can't have primary "
-            "user-defined networks.",
+            "Before release 4.23 or 5.0, the tenant gives a host only one management function, so hosts can't have "
+            "primary user-defined networks.",
             "Upgrade the tenant, or omit --primary-networks.",
         )
     elif functions > 1 and DEFAULT_NETWORK_REF not in side.live:

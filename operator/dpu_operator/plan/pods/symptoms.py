@@ -111,8 +111,8 @@ SYMPTOMS = (
     _failure(
         r"management port resource not allocated for network",
         "the tenant has a primary user-defined network, for which {node} has no management function",
-        "Delete that network in the tenant, or take the hosts back. From 4.23 on, you can then prepare them for it "
-        "with the option --primary-networks of `dpu-operator hosts prepare`",
+        "Delete that network in the tenant, or take the hosts back. From 4.23 and 5.0 on, you can then prepare them "
+        "for it with the option --primary-networks of `dpu-operator hosts prepare`",
     ),
     NO_MGMT_PORT,
     NO_HOST_ADDR,

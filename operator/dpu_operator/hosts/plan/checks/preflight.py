@@ -162,7 +162,7 @@ def _daemon_sets(host: HostState) -> Iterator[Finding]:
     if names := workloads.list_daemon_sets(pod for pod in kept_off if not workloads.has_pod_network(pod)):
         yield warning(f"The taint will keep {names} off {host.name} once their running pods are replaced. {allow}")
     if names := workloads.list_daemon_sets(filter(workloads.has_pod_network, kept_off)):
-        remedy = allow if has_policies else "Before release 4.23, a DaemonSet with a pod network can't run on hosts."
+        remedy = allow if has_policies else "Before 4.23 and 5.0, a DaemonSet with a pod network can't run on hosts."
         yield warning(f"The pods of {names} are evicted, and the taint will keep them off {host.name}. {remedy}")
     tolerating = (pod for pod in pods if workloads.has_pod_network(pod) and workloads.tolerates_taint(pod))
     names = workloads.list_daemon_sets(pod for pod in tolerating if not workloads.requests_function(pod))
