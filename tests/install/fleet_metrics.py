@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from dpu_operator.hosts.plan.schedule import Direction
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.spec_diff import SpecDiff
 from dpu_operator.hosts.plan.status_report import StatusBuilder
 from dpu_operator.model.clusters import LinkState
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.card_report import CardReport

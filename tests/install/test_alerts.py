@@ -8,11 +8,11 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from dpu_operator.hosts.plan.schedule import Direction, Move
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.spec_diff import SpecDiff
 from dpu_operator.hosts.plan.status_report import StatusBuilder
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.plan import with_hosts
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record

@@ -7,9 +7,9 @@ from functools import cache
 
 import pytest
 
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.spec_diff import SpecDiff
 from dpu_operator.hosts.plan.status_report import StatusBuilder
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
 from tests import libyaml as yaml

@@ -16,6 +16,7 @@ from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.leader import Process
 from dpu_operator.model.kinds import MACHINE_CONFIG, Kind, Obj
 from dpu_operator.model.objects import FIELD_MANAGER
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches.host_claims import HostClaims
 from dpu_operator.observe.watches.infra import InfraWatches
@@ -57,6 +58,8 @@ class Controller:
         self.delivery = delivery
         self.clock = clock
         self.configs: dict[str, Obj] = {}
+        self.specs: dict[str, ResourceSpec] = {}
+        """The parsed spec of each of `configs`. Both are keyed by UID."""
         self.infra = InfraWatches(
             self.cluster,
             on_change=self.wake_all,
@@ -93,15 +96,15 @@ class Controller:
 
         If the node is in no pool, wake all of them: its host may still be cordoned.
         """
-        pools = {uid: config["spec"]["poolName"] for uid, config in self.configs.items()}
+        pools = {uid: spec.pool_name for uid, spec in self.specs.items()}
         owners = [uid for uid, pool in pools.items() if any(self.infra.is_dpu(each, pool) for each in labels)]
         for uid in owners or self.configs:
             self._wake(uid)
 
     def _pool_changed(self, name: str) -> None:
         """Wake only the pool's resources. Each cordon changes a pool, and must not wait for every tenant's plan."""
-        for uid, config in self.configs.items():
-            if config["spec"]["poolName"] == name:
+        for uid, spec in self.specs.items():
+            if spec.pool_name == name:
                 self._wake(uid)
 
     def _namespace_changed(self, name: str) -> None:
@@ -118,7 +121,7 @@ class Controller:
         """Wake the resources that share its pool or namespace, and a sole resource, which reports DPUs in no pool."""
         if len(self.configs) <= 2:
             self.wake_all()
-        self._pool_changed(config["spec"]["poolName"])
+        self._pool_changed(ResourceSpec.of(config).pool_name)
         self._namespace_changed(config["metadata"]["namespace"])
 
     def _wake(self, uid: str) -> None:
@@ -131,6 +134,7 @@ class Controller:
         uid = config["metadata"]["uid"]
         before = self.configs.get(uid)
         self.configs[uid] = config
+        self.specs[uid] = ResourceSpec.of(config)
         if before is not None and _inputs(before) == _inputs(config):
             return
         if uid not in self._reconcilers:
@@ -155,6 +159,7 @@ class Controller:
         self.news.set()
         self.registries.need(uid, ())
         self.claims.update(uid, None)
+        self.specs.pop(uid, None)
         if config := self.configs.pop(uid, None):
             self._resource_changed(config)
         if self._collection is None:

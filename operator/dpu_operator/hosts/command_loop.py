@@ -14,12 +14,12 @@ from dpu_operator.hosts.plan import schedule
 from dpu_operator.hosts.plan.list_entry import describe_result
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.schedule import Direction, Move, recorded_direction
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.steps import Wait
 from dpu_operator.hosts.transition import REJECTED, TIMED_OUT, HostFailure, Transition
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import ClusterUnreachableError, LoginError
 from dpu_operator.model.budget import Budget
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.service import HostService
 from dpu_operator.plan.nodes.host_label import PROGRESS
 from dpu_shared.errors import UserError

@@ -41,6 +41,7 @@ from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, 
 from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OVN_KUBE_CONFIG, POD, Obj
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import clusters, once, snapshot
 from dpu_operator.observe.clusters import Listing
 from dpu_operator.observe.leases import list_leases, unless_disabled
@@ -104,7 +105,7 @@ def connect(
     the resource had the `spec.hosts` of `config`.
     """
     source = _AdministratorsInfra(Cluster(infra), config, preview=preview) if infra else None
-    namespace = config["spec"]["tenantNamespace"]
+    namespace = ResourceSpec.of(config).tenant_namespace
     return aclosing(Observer(Cluster(tenant, manager=MANAGER), source, namespace=namespace, by_operator=preview))
 
 

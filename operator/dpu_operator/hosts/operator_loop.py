@@ -102,7 +102,7 @@ class HostsWorker:
             return last
         current = StatusBuilder(found, self._findings or PassResult())
         self._announce(current, infra, tenant)
-        return current.report() if "hosts" in infra.spec or found.moves else None
+        return current.report() if infra.spec.has_hosts or found.moves else None
 
     def take_notes(self) -> list[Condition]:
         """Return the Events since the last call."""
@@ -158,7 +158,7 @@ class HostsWorker:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(None) as limit:
                     tenant = self._controller.tenant_client(access, over_budget, manager=MANAGER)
-                    clusters = Observer(tenant, self._view, namespace=infra.spec["tenantNamespace"], by_operator=True)
+                    clusters = Observer(tenant, self._view, namespace=infra.spec.tenant_namespace, by_operator=True)
                     clusters.watch_everything(self._changed.set)
                     slots = self._controller.drain_slots[access.host]
                     async with contextlib.aclosing(PassRunner(clusters, infra.owner, slots)) as hosts:

@@ -55,7 +55,7 @@ async def _with_permissions(
     infra_api: Cluster, infra: InfraCluster, needed: RequiredPermissions
 ) -> tuple[InfraCluster, str]:
     """Query the tenant with the DPUs' kubeconfig. Its server may be reachable only from the DPUs' network."""
-    name = infra.spec.get("nodeKubeConfigFile") or infra.spec["kubeConfigFile"]
+    name = infra.spec.dpus_secret
     secret = await once.seen(infra_api, Ref(SECRET, infra.namespace, name))
     if secret.visibility is Visibility.FORBIDDEN:
         return infra, f"This account may not read Secret {infra.namespace}/{name}."

@@ -22,7 +22,6 @@ from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.placement import replacements
 from dpu_operator.hosts.plan.refused_evictions import RefusedEvictions
 from dpu_operator.hosts.plan.schedule import recorded_time
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.status_report import MESSAGE_LIMIT
 from dpu_operator.hosts.plan.steps import Action, Phase, Step, Verify, Wait, pod_name, remaining
 from dpu_operator.kube.client import ApiError, Cluster
@@ -30,6 +29,7 @@ from dpu_operator.kube.concurrency import cancel_and_wait, map_concurrently
 from dpu_operator.kube.user_errors import ClusterUnreachableError, LoginError, user_errors
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.plan.nodes.host_label import (

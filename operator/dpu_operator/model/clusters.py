@@ -4,6 +4,7 @@ import datetime as dt
 import enum
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Protocol, TypeVar
 
 from dpu_operator.model.fields import list_at, text_at
@@ -26,6 +27,7 @@ from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
 from dpu_operator.model.pod_waits import FinishedPod, ListGap, StuckPod
 from dpu_operator.model.service import Claim
+from dpu_operator.model.spec import ResourceSpec
 
 _T_co = TypeVar("_T_co", covariant=True)
 
@@ -296,7 +298,7 @@ class AtRest:
     updated: int = 0
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class InfraCluster:
     """The last known state of what one OVNKubeConfig needs from the infra cluster.
 
@@ -388,10 +390,9 @@ class InfraCluster:
         """The resource's `<namespace>/<name>`, which the owner annotation of its objects contains."""
         return f"{self.namespace}/{self.name}"
 
-    @property
-    def spec(self) -> Obj:
-        spec: Obj = self.config["spec"]
-        return spec
+    @cached_property
+    def spec(self) -> ResourceSpec:
+        return ResourceSpec.of(self.config)
 
     @property
     def conditions(self) -> list[Obj]:

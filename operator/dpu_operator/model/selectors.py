@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 
+CPU_LABELS = re.compile(r"feature\.node\.kubernetes\.io/(cpu|kernel)-|[a-z-]+\.node\.kubevirt\.io/")
+"""The labels that the operator does not keep. Node Feature Discovery and KubeVirt put hundreds on each Node."""
 _INTEGER = re.compile(r"[+-]?[0-9]{1,18}")
 _NAME = r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
 _DNS_LABEL = "[a-z0-9]([a-z0-9-]*[a-z0-9])?"

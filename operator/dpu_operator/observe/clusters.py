@@ -21,6 +21,7 @@ from dpu_operator.model.kinds import (
     Obj,
 )
 from dpu_operator.model.objects import DPU_LABEL, SRIOV_NAMESPACE, Ref
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import scope
 from dpu_operator.observe.bluefield_cards import card_macs
 from dpu_operator.plan.conditions.deletion_protected import POLICIES, POLICY_SELECTOR
@@ -61,7 +62,7 @@ def infra_cluster(
 ) -> InfraCluster:
     """Build a snapshot of the infra cluster for one OVNKubeConfig. The arguments become fields of the result."""
     space = config["metadata"]["namespace"]
-    pool_name = config["spec"]["poolName"]
+    pool_name = ResourceSpec.of(config).pool_name
     nodes = source[Ref(NODE, None, "")]
     pods = source[Ref(POD, space, scope.OPERAND_SELECTOR)]
     written = {kind: source[Ref(kind, space, "")] for kind in scope.WRITTEN_KINDS}

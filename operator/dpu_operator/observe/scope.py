@@ -18,6 +18,7 @@ from dpu_operator.model.kinds import (
     Obj,
 )
 from dpu_operator.model.objects import OWNER_ANNOTATION, TAINTED_BY, Ref
+from dpu_operator.model.selectors import CPU_LABELS
 from dpu_operator.plan.delivery.pool_state import CURRENT_CONFIG
 from dpu_operator.plan.health.pod_connections import ADDRESSES, STATUS
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal
@@ -27,7 +28,6 @@ from dpu_operator.plan.maintenance.reboots import BY_DPU, HOST_OVNKUBE, SANDBOX,
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE, EXCLUDED
 from dpu_operator.plan.nodes.host_label import (
     ATTEMPT,
-    CPU_LABELS,
     EVICTED,
     FAILED_CHECKS,
     FAILURE,

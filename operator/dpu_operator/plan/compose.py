@@ -35,7 +35,6 @@ from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.layout import Layout, build_layout, operand
 from dpu_operator.plan.maintenance import finished_pods, gate, host_drains, reboots
 from dpu_operator.plan.maintenance import steps as host_steps
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube import node_certificates
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
@@ -44,7 +43,6 @@ from dpu_operator.plan.pods import pace, superseded, waiting
 from dpu_operator.plan.reports import REPORT_CHECK_AGE
 from dpu_operator.plan.tenant import token_renewal
 from dpu_operator.plan.tenant.topology import Detection, Topology
-from dpu_shared.host_config import HostConfig
 from dpu_shared.steps import Disruption
 
 RECHECK_INTERVAL = dt.timedelta(minutes=1)
@@ -75,13 +73,13 @@ def with_layout(
         infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology, stuck=stuck
     )
     services = service.evaluate(infra, tenant, layout.mapping.dpus, layout.hosts_without_dpu)
-    drained_at_once = MaintenanceSettings.from_spec(infra.spec).max_unavailable
+    drained_at_once = infra.spec.maintenance.max_unavailable
     rolling = pace.paced(
         layout.wanted, operand(infra), infra, tenant,
         mapped=mapped, waits=waits, stuck=stuck, services=services, drained_at_once=drained_at_once,
     )  # fmt: skip
     wanted = rolling.wanted
-    host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
+    host = infra.spec.host_config
     maintenance = host_drains.evaluate(
         infra, tenant, members=members, mapped=mapped, current=layout.current, host=host, services=services
     )

@@ -68,7 +68,7 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     detection = detect(tenant, last_known=text_at(infra.config, "status", "topology"))
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
     mapping = map_nodes(
-        members, tenant=tenant, env_overrides=infra.env_overrides, current=current, by_operator="hosts" in infra.spec,
+        members, tenant=tenant, env_overrides=infra.env_overrides, current=current, by_operator=infra.spec.has_hosts,
         containers=containers(infra.pods) if infra.pods_visibility is Visibility.PRESENT else None,
         bound=bindings(infra),
     )  # fmt: skip

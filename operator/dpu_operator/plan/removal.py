@@ -28,7 +28,6 @@ from dpu_operator.plan.nodes.host_label import has_hosts
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_problem, copy_ref, required
 from dpu_operator.plan.tenant.topology import detect
-from dpu_shared.host_config import HostConfig
 
 _WHY = "The OVNKubeConfig is being deleted."
 
@@ -65,7 +64,7 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
     copied = required(topology) if topology else ()
     members = pool_state.members(infra.pool.object, infra.nodes)
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
-    host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
+    host = infra.spec.host_config
     dpus = {current[dpu].tenant_node: dpu for dpu in map(name_of, members) if dpu in current}
     without_dpu = hosts.without_dpu(infra, tenant, dpus)
     services = service.evaluate(infra, tenant, dpus, without_dpu)

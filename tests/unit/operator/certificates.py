@@ -10,7 +10,6 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import CREDENTIAL_ANNOTATION, Ref
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import kubeconfig_name
 from tests.unit.operator.example_world import NOW, healthy, secret
 from tests.unit.operator.hostile_kubeconfigs import good, written
 from tests.unit.operator.plan.tenant.identities import kubeconfig_secret, with_identity
@@ -39,13 +38,13 @@ def world_with(credential):
     """Return a reconciled world with node identity, whose DPUs get this credential."""
     world = healthy()
     world = dataclasses.replace(world, tenant=with_identity(world.tenant))
-    world.server.put(kubeconfig_secret(written(good()), kubeconfig_name(world.infra())))
+    world.server.put(kubeconfig_secret(written(good()), world.infra().spec.dpus_secret))
     annotate_secret(world, {CREDENTIAL_ANNOTATION: credential})
     return world
 
 
 def annotate_secret(world, annotations):
-    _annotate(world, secret(kubeconfig_name(world.infra())), annotations)
+    _annotate(world, secret(world.infra().spec.dpus_secret), annotations)
 
 
 def annotate_dpu(world, dpu, annotations):

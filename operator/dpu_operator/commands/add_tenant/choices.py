@@ -12,6 +12,7 @@ from dpu_operator.model.kinds import SECRET, Obj
 from dpu_operator.model.objects import CREDENTIAL_ANNOTATION, GENERATION_ANNOTATION, RENEWAL_ANNOTATION, Ref
 from dpu_operator.model.prose import listed
 from dpu_operator.model.shell import quoted
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import credentials
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.ovnkube import bootstrap_kubeconfig as bootstrap
@@ -74,7 +75,7 @@ def withhold_from_dpus(resource: Obj | None, name: str) -> dict[str, str]:
     If the live resource names that Secret for the DPUs too, the operator passes its content on until it has seen the
     changed resource. No order of the two writes prevents that, because they arrive on different watches.
     """
-    of_dpus = text_at(resource, "spec", "nodeKubeConfigFile") or text_at(resource, "spec", "kubeConfigFile")
+    of_dpus = ResourceSpec.of(resource).dpus_secret
     return {CREDENTIAL_ANNOTATION: bootstrap.CERTIFICATE} if name == of_dpus else {}
 
 
@@ -101,7 +102,7 @@ def choose_for_dpus(options: SetupOptions, infra: InfraCluster, *, node_identity
             "The tenant does not use node identity, so it signs no certificates for ovnkube.",
             "Turn node identity on, or leave out --dpu-credential.",
         )
-    has_secret = Ref(SECRET, infra.namespace, bootstrap.kubeconfig_name(infra)) in infra.live
+    has_secret = Ref(SECRET, infra.namespace, infra.spec.dpus_secret) in infra.live
     had_certificates = bootstrap.uses_certificates(infra)
     had_token = (has_secret or bool(bootstrap.existing_refs(infra))) and not had_certificates
     if options.dpu_credential:

@@ -15,10 +15,10 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, Obj
 from dpu_operator.model.objects import DPUS_ACCOUNT, OPERATOR_ACCOUNT
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe.snapshot import OPERATOR, Installed
 from dpu_operator.plan import cluster_identity
 from dpu_operator.plan.field_owners import LEFT_OVER, STATED
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.dpu_role import withdrawn_hosts
 from dpu_operator.plan.tenant.topology import detect
@@ -80,15 +80,15 @@ def accounts(stated: Obj) -> dict[str, str]:
         UserError: the resource names no namespace, or not two different Secrets.
 
     """
-    spec = stated["spec"]
+    spec = ResourceSpec.of(stated)
     if not text_at(stated, "metadata", "namespace"):
         raise UserError("The OVNKubeConfig has no metadata.namespace.", "Give each tenant a namespace of its own.")
-    if spec.get("nodeKubeConfigFile", spec["kubeConfigFile"]) == spec["kubeConfigFile"]:
+    if spec.dpus_secret == spec.kube_config_file:
         raise UserError(
             "The operator and the DPUs get different accounts, but the OVNKubeConfig names only one Secret.",
-            f"Add `nodeKubeConfigFile: {spec['kubeConfigFile']}-dpus` to its spec.",
+            f"Add `nodeKubeConfigFile: {spec.kube_config_file}-dpus` to its spec.",
         )
-    return {spec["kubeConfigFile"]: OPERATOR_ACCOUNT, spec["nodeKubeConfigFile"]: DPUS_ACCOUNT}
+    return {spec.kube_config_file: OPERATOR_ACCOUNT, spec.node_kube_config_file: DPUS_ACCOUNT}
 
 
 def checks(clusters: Clusters) -> list[CheckLine]:
@@ -127,7 +127,7 @@ def setup(stated: Obj, clusters: Clusters, consent: Consent, *, token_renewal: b
         maintenance=_needs_maintenance(infra.config) or _needs_maintenance(clusters.resource),
         token_renewal=token_renewal,
     )
-    if clusters.resource and MaintenanceSettings.from_spec(clusters.resource["spec"]).taint_hosts:
+    if clusters.resource and ResourceSpec.of(clusters.resource).maintenance.taint_hosts:
         purpose = replace(purpose, taints=True)
     denied, denials = revocation.deny_renewals(clusters.dpu_role, consent.shut_out, purpose, infra.now)
     purpose = replace(purpose, shut_out=denied)
@@ -160,7 +160,7 @@ def _stated_metadata(stated: Obj) -> Obj:
 
 
 def _needs_maintenance(config: Obj | None) -> bool:
-    settings = MaintenanceSettings.from_spec(config["spec"] if config else {})
+    settings = ResourceSpec.of(config).maintenance
     return settings.drain_hosts or settings.recreate_pods
 
 

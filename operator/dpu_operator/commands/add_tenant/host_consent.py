@@ -12,11 +12,11 @@ from dpu_operator.hosts.plan.changes import NeededChange, changes, rebooting
 from dpu_operator.hosts.plan.host_state import network_label
 from dpu_operator.hosts.plan.names import OFFLOAD_REF, SHARED, SRIOV_CONFIG_REF
 from dpu_operator.hosts.plan.ownership import without_claim
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, OPERATOR_ACCOUNT, Ref
 from dpu_operator.model.prose import listed
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared.errors import UserError
 
@@ -50,7 +50,7 @@ class WantedConsent:
 
 
 def require_hosts(config: Obj) -> None:
-    if "hosts" not in config["spec"]:
+    if not ResourceSpec.of(config).has_hosts:
         raise UserError(
             "--grant-consent is for spec.hosts, which the OVNKubeConfig does not have.",
             "List the hosts in spec.hosts.names, or leave the option out.",
@@ -98,7 +98,7 @@ def _effects(consent: WantedConsent, config: Obj, side: HostSide, needed: Iterab
         f"The consent lets the account {ACCOUNTS_NAMESPACE}/{OPERATOR_ACCOUNT} drain, label and reboot {nodes}, and "
         "let the DPUs act as their kubelets. That amounts to root on these nodes."
     )
-    settings = HostsSettings.from_spec(config["spec"])
+    settings = ResourceSpec.of(config).hosts
     selected = sorted(settings.names - settings.take_back)
     if settings.selector:
         selected.append("the nodes of spec.hosts.selector")

@@ -12,6 +12,7 @@ from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import CLUSTER_ROLE, OVN_KUBE_CONFIG, SECRET, Obj
 from dpu_operator.model.objects import DPUS_ACCOUNT, Ref
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import snapshot
 from dpu_operator.observe.once import find
 from dpu_operator.plan import cluster_identity
@@ -35,7 +36,7 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
         live = await existing(infra, [resource])
         found = await _with_secrets(infra, found)
     with user_errors(tenant.access, TENANT_PERMISSIONS, which="tenant"):
-        seen = await snapshot.tenant_cluster(tenant, namespace=config["spec"]["tenantNamespace"], card_macs=True)
+        seen = await snapshot.tenant_cluster(tenant, namespace=ResourceSpec.of(config).tenant_namespace, card_macs=True)
         roles = await existing(tenant, [Ref(CLUSTER_ROLE, None, DPUS_ACCOUNT)])
     tenant_id = cluster_identity.tenant_id(seen)
     accepted = cluster_identity.accepting(found.config, tenant_id) if rebuilt else found.config
@@ -55,7 +56,7 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj, *, rebuilt
 
 async def with_host_side(tenant: Cluster, clusters: Clusters) -> Clusters:
     with user_errors(tenant.access, "read the whole cluster", which="tenant"):
-        side = await tenant_reader.read_tenant(tenant, namespace=clusters.infra.spec["tenantNamespace"])
+        side = await tenant_reader.read_tenant(tenant, namespace=clusters.infra.spec.tenant_namespace)
     return dataclasses.replace(clusters, side=side)
 
 

@@ -15,6 +15,7 @@ from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref, ref_of
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
 from dpu_operator.plan.ovnkube.node_certificates import LIFETIME
@@ -73,7 +74,7 @@ def deny_renewals(
 
 def unrevoked(infra: InfraCluster, configs: Iterable[Obj | None]) -> Iterator[str]:
     """Yield a warning for each credential in these resources' Secrets that is not a token of the two accounts."""
-    names = {text_at(each, "spec", field) for each in configs for field in ("kubeConfigFile", "nodeKubeConfigFile")}
+    names = {name for each in configs for name in ResourceSpec.of(each).secrets}
     for name in sorted(names):
         stored = stored_credential(infra, name)
         if stored.seen is Visibility.PRESENT and stored.account not in ACCOUNTS:
@@ -96,7 +97,7 @@ def warnings(dpus: Collection[str], infra: InfraCluster) -> Iterator[str]:
     labels = [*map_at(selector, "matchLabels"), *(text_at(each, "key") for each in required)]
     if dpus and not any(label.startswith(_PROTECTED_LABELS) for label in labels):
         yield (
-            f"Pool {infra.spec['poolName']} selects its nodes by labels that a kubelet can set, so the DPU can join "
+            f"Pool {infra.spec.pool_name} selects its nodes by labels that a kubelet can set, so the DPU can join "
             "again and get the new token. Add a label under node-role.kubernetes.io/ to the DPUs and the selector."
         )
 

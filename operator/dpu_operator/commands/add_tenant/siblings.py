@@ -7,7 +7,6 @@ from dpu_operator.commands.add_tenant.options import SetupOptions
 from dpu_operator.hosts.plan.discovery import serving_dpus
 from dpu_operator.kube.addresses import server_url
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import text_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.tenant.token_renewal import ACCOUNTS
@@ -32,13 +31,13 @@ def renewal_commands(siblings: Iterable[InfraCluster], options: SetupOptions, ad
     return {
         sibling.owner: _renewal_command(sibling, options, admin_server)
         for sibling in siblings
-        if any(stored_credential(sibling, name).account in ACCOUNTS for name in _secret_names(sibling))
+        if any(stored_credential(sibling, name).account in ACCOUNTS for name in sibling.spec.secrets)
     }
 
 
 def _renewal_command(sibling: InfraCluster, options: SetupOptions, admin_server: str) -> str:
     """Take the resource from the cluster, because its file is not known. Its Secrets keep their address."""
-    endpoints = (stored_endpoint(sibling, name) for name in _secret_names(sibling))
+    endpoints = (stored_endpoint(sibling, name) for name in sibling.spec.secrets)
     servers = {server_url(each["server"]) for each in endpoints if each}
     # With two addresses, the command fails and lets the administrator choose.
     server = servers.pop() if len(servers) == 1 else None
@@ -53,10 +52,6 @@ def _renewal_command(sibling: InfraCluster, options: SetupOptions, admin_server:
     export = ["kubectl get ovnkubeconfig", quoted(sibling.name), *_quote_options(of_kubectl), "-o yaml"]
     renew = ["dpu-operator add-tenant -f -", *_quote_options(of_command), "--yes"]
     return " ".join([*export, "|", *renew])
-
-
-def _secret_names(sibling: InfraCluster) -> list[str]:
-    return [text_at(sibling.spec, field) for field in ("kubeConfigFile", "nodeKubeConfigFile")]
 
 
 def _quote_options(values: dict[str, str | None]) -> list[str]:

@@ -34,6 +34,7 @@ from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import SECRET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.outlook import outlook
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import credentials, networks, once, snapshot
 from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources
@@ -88,7 +89,7 @@ async def _check(access: Access, config: Obj, options: CheckOptions) -> list[Che
                     cluster, infra.delivery, namespace=installed.namespace, reader="this account"
                 )
                 upgrade = _Upgrade(options.upgrade_to, sources)
-            secret = await once.seen(cluster, Ref(SECRET, infra.namespace, infra.spec["kubeConfigFile"]))
+            secret = await once.seen(cluster, Ref(SECRET, infra.namespace, infra.spec.kube_config_file))
     is_new = new_tenant.is_new(infra) and secret.visibility is Visibility.ABSENT
     if is_new and options.names_tenant:
         return await _before_add_tenant(infra, lines, tenant_access(options), upgrade)
@@ -100,13 +101,13 @@ async def _before_add_tenant(
     infra: InfraCluster, infra_lines: list[CheckLine], admin: Access, upgrade: _Upgrade | None
 ) -> list[CheckLine]:
     """Run the checks of `add-tenant`, and that of the network features. The accounts do not exist yet."""
-    namespace = infra.spec["tenantNamespace"]
+    namespace = infra.spec.tenant_namespace
     with user_errors(admin, "read the whole cluster", which="tenant"):
         async with Cluster(admin) as cluster:
             tenant = await snapshot.tenant_cluster(cluster, namespace=namespace, card_macs=True)
             snapshot.require_tenant(tenant, infra)
             tenant = await networks.with_networks(cluster, tenant)
-            side = await tenant_reader.read_tenant(cluster, namespace=namespace) if "hosts" in infra.spec else None
+            side = await tenant_reader.read_tenant(cluster, namespace=namespace) if infra.spec.has_hosts else None
     lines = [
         *infra_lines,
         tenant_line("kubeconfig", CheckResult.OK, f"{admin.host} accepts the administrator's kubeconfig."),
@@ -136,14 +137,14 @@ def _operator_status(infra: InfraCluster) -> list[CheckLine]:
 async def _kubeconfigs(cluster: Cluster, config: Obj) -> tuple[Access | CheckLine, Reading | None]:
     """Return the operator's access to the tenant or a kubeconfig's problem, and the DPUs' separate kubeconfig."""
     space = config["metadata"]["namespace"]
-    spec = config["spec"]
-    own = await _kubeconfig(cluster, space, spec["kubeConfigFile"])
-    name = spec.get("nodeKubeConfigFile")
-    if not name or name == spec["kubeConfigFile"]:
-        return _usable(own, spec["kubeConfigFile"]), None
+    spec = ResourceSpec.of(config)
+    own = await _kubeconfig(cluster, space, spec.kube_config_file)
+    name = spec.node_kube_config_file
+    if not name or name == spec.kube_config_file:
+        return _usable(own, spec.kube_config_file), None
     of_dpus = await _kubeconfig(cluster, space, name)
     problem = _usable(of_dpus, name)
-    return problem if isinstance(problem, CheckLine) else _usable(own, spec["kubeConfigFile"]), of_dpus
+    return problem if isinstance(problem, CheckLine) else _usable(own, spec.kube_config_file), of_dpus
 
 
 async def _kubeconfig(cluster: Cluster, space: str, name: str) -> Reading:
@@ -169,7 +170,7 @@ async def _tenant(
     rest = unchecked_lines(infra, upgrade.release if upgrade else None)[1:]
     if isinstance(access, CheckLine):
         return [access, *rest]
-    namespace = infra.spec["tenantNamespace"]
+    namespace = infra.spec.tenant_namespace
     access = access.with_retries()
     try:
         tried = await check.check_credential(access, namespace)

@@ -15,9 +15,10 @@ from dpu_operator.model.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import snapshot
 from dpu_operator.plan import dependent_hosts
-from dpu_operator.plan.conditions import deletion_protected, removing
+from dpu_operator.plan.conditions import removing
 from dpu_shared import console
 
 PAUSE = 2.0
@@ -52,7 +53,7 @@ def _outage_warnings(found: Sequence[Obj]) -> list[str]:
         f"Deleting {full_name(config)} takes the pod network from {hosts}. Take the hosts back, as docs/remove.md "
         "describes."
         for config in found
-        if (hosts := dependent_hosts.recorded(config)) and not deletion_protected.is_requested(config)
+        if (hosts := dependent_hosts.recorded(config)) and not ResourceSpec.of(config).deletion_protection
     ]
 
 
@@ -61,7 +62,7 @@ def _require_unprotected(found: Sequence[Obj]) -> None:
     protected = [
         f"{full_name(config)} is protected from deletion, because it provides the network of {hosts}."
         for config in found
-        if (hosts := dependent_hosts.recorded(config)) and deletion_protected.is_requested(config)
+        if (hosts := dependent_hosts.recorded(config)) and ResourceSpec.of(config).deletion_protection
     ]
     if protected:
         hint = "Take the hosts back first, or set spec.deletionProtection to Disabled to accept their outage."

@@ -35,6 +35,7 @@ from dpu_operator.model.health import Health
 from dpu_operator.model.kinds import EVENT, NODE, POD, SECRET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import counted
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import credentials
 from dpu_operator.observe.once import seen
 from dpu_operator.observe.snapshot import OPERATOR
@@ -135,17 +136,16 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
     async def one(config: Obj, before: TenantCluster) -> None:
         name = full_name(config)
         space = text_at(config, "metadata", "namespace")
-        secret = known.infra.objects.get(Ref(SECRET, space, text_at(config, "spec", "kubeConfigFile")))
+        spec = ResourceSpec.of(config)
+        secret = known.infra.objects.get(Ref(SECRET, space, spec.kube_config_file))
         visibility = Visibility.PRESENT if secret else Visibility.ABSENT
-        reading = credentials.read(
-            Seen(visibility, secret), name=text_at(config, "spec", "kubeConfigFile"), namespace=space
-        )
+        reading = credentials.read(Seen(visibility, secret), name=spec.kube_config_file, namespace=space)
         if reading.access is None:
             known.missing.append(Missing(f"{name}: {reading.credential.problem}"))
             return
         async with slots, Cluster(reading.access.with_retries(), request_timeout=REQUEST_TIMEOUT) as cluster:
             console.warn(f"reading the tenant {name}")
-            namespace = text_at(config, "spec", "tenantNamespace")
+            namespace = spec.tenant_namespace
             try:
                 found = await objects.collect_tenant(cluster, where=name, namespace=namespace, known=before)
             except ClusterError as error:

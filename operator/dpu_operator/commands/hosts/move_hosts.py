@@ -15,8 +15,8 @@ from dpu_operator.commands.hosts.output import HostsOutput
 from dpu_operator.hosts import observer
 from dpu_operator.hosts.command_loop import Rollout, Status
 from dpu_operator.hosts.observer import Observer
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.transition import ERROR, INTERRUPTED, REJECTED, HostFailure, Transition, check_all
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.prose import listed, natural
 from dpu_shared import console
 from dpu_shared.errors import UserError

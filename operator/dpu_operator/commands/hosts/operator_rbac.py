@@ -12,12 +12,12 @@ from dpu_operator.hosts.plan import account_policies as limits
 from dpu_operator.hosts.plan.account_policies import bound, cel, changes_only, keys
 from dpu_operator.hosts.plan.names import MANAGER, POOL
 from dpu_operator.hosts.plan.refusals import CONTROL_PLANE
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
 from dpu_operator.hosts.verify import probe_objects
 from dpu_operator.model import kinds
 from dpu_operator.model.consent import POLICY_REMEDY
 from dpu_operator.model.fields import list_at, text_at
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.kinds import Kind, Obj
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, HOST_LABEL, OPERATOR_ACCOUNT, Ref
 from dpu_operator.plan.delivery.pool_state import DESIRED_CONFIG, DESIRED_IMAGE

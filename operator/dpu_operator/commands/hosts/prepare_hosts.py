@@ -24,6 +24,7 @@ from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.kinds import NODE, Obj, kind_of
 from dpu_operator.model.objects import ref_of
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import snapshot
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -133,7 +134,7 @@ async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[Inf
             found = await snapshot.infra_cluster(cluster, config)
     with user_errors(tenant, "read the whole cluster", which="tenant"):
         async with Cluster(tenant) as cluster:
-            side = await tenant_reader.read_tenant(cluster, namespace=config["spec"]["tenantNamespace"])
+            side = await tenant_reader.read_tenant(cluster, namespace=ResourceSpec.of(config).tenant_namespace)
     snapshot.require_tenant(side.tenant, found)
     return found, side
 

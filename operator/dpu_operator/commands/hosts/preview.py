@@ -10,7 +10,6 @@ from dpu_operator.commands.hosts.options import PreviewOptions
 from dpu_operator.hosts import observer, operator_pass
 from dpu_operator.hosts.plan.account_policies import USER
 from dpu_operator.hosts.plan.schedule import Direction, Move
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.status_report import PassResult, StatusBuilder
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
@@ -19,6 +18,7 @@ from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import ref_of
 from dpu_operator.model.prose import counted
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan import field_owners
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -27,7 +27,7 @@ from dpu_shared.errors import UserError
 def main(options: PreviewOptions) -> int:
     tenant = tenant_access(options)
     config = resource.find(options, tenant)
-    if problem := HostsSettings.from_spec(config["spec"]).problem:
+    if problem := ResourceSpec.of(config).hosts.problem:
         raise UserError(problem, "")
     found = asyncio.run(_check(config, tenant, infra_access(options)))
     moves = found.moves

@@ -4,12 +4,12 @@ import itertools
 from collections.abc import Iterable, Mapping
 
 from dpu_operator.hosts.plan.names import POOL_REF
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.model.fields import full_name
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.cluster_identity import recorded_id
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_shared.errors import UserError
 
 
@@ -20,7 +20,7 @@ class SharedConsent:
         self._configs = _by_name(configs)
         _require_one_tenant(self._configs)
         # A resource without spec.hosts moves no host, so its defaults must not conflict with another's settings.
-        movers = {name: each for name, each in self._configs.items() if "hosts" in each["spec"]}
+        movers = {name: each for name, each in self._configs.items() if ResourceSpec.of(each).has_hosts}
         self._settings = {name: _read_settings(each) for name, each in (movers or self._configs).items()}
         _require_separate_hosts(self._settings)
 
@@ -53,16 +53,16 @@ class SharedConsent:
         """Return the hosts of each resource that changes Nodes. The limit also applies to its drains and taints."""
         hosts: frozenset[str] = frozenset()
         for name, config in self._configs.items():
-            maintenance = MaintenanceSettings.from_spec(config["spec"])
+            maintenance = ResourceSpec.of(config).maintenance
             if not (name in self._settings or maintenance.drain_hosts or maintenance.taint_hosts):
                 continue
             settings = _read_settings(config)
-            if settings.selector or not _named(settings):
+            if settings.selector or not settings.named:
                 raise UserError(
                     f"--named-hosts needs the name of every host of {name}.",
                     "List them in spec.hosts.names, and use no selector.",
                 )
-            hosts |= _named(settings)
+            hosts |= settings.named
         return hosts
 
 
@@ -80,7 +80,8 @@ def _by_name(configs: Iterable[Obj]) -> dict[str, Obj]:
 
 
 def _read_settings(config: Obj) -> HostsSettings:
-    settings = HostsSettings.from_spec({"hosts": {}} | config["spec"])
+    spec = ResourceSpec.of(config)
+    settings = spec.hosts if spec.has_hosts else HostsSettings()
     if settings.problem:
         raise UserError(f"OVNKubeConfig {full_name(config)}: {settings.problem}", "")
     return settings
@@ -98,17 +99,13 @@ def _require_one_tenant(configs: Mapping[str, Obj]) -> None:
 
 def _require_separate_hosts(settings: Mapping[str, HostsSettings]) -> None:
     for one, other in itertools.combinations(settings, 2):
-        in_both = _named(settings[one]) & _named(settings[other])
+        in_both = settings[one].named & settings[other].named
         both_take_back = settings[one].take_back & settings[other].take_back
         if contested := sorted(in_both - both_take_back):
             raise UserError(
                 f"Both {one} and {other} list {listed(contested)} in spec.hosts.",
                 "List each host only in the resource whose pool has its DPU.",
             )
-
-
-def _named(settings: HostsSettings) -> frozenset[str]:
-    return settings.names | settings.take_back
 
 
 def _find_difference(values: Mapping[str, object]) -> tuple[str, str] | None:

@@ -17,6 +17,7 @@ from dpu_operator.model.kinds import DELIVERIES, MACHINE_CONFIG_POOL, SECRET, Ob
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.model.planned import Apply, Condition, TenantPlan, Truth
 from dpu_operator.model.reasons import Reason
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE
 from dpu_operator.observe.systemd_tree import load_tree
@@ -77,14 +78,14 @@ def _plan(options: RenderOptions) -> TenantPlan:
     with importlib.resources.as_file(importlib.resources.files("dpu_operator") / "examples") as examples:
         config = load_config(Path(options.filename) if options.filename else examples / "ovnkubeconfig.yaml")
         tenant_dir = Path(options.tenant) if options.tenant else examples / "tenant-4.20"
-        tenant_objects = folder.load(tenant_dir, {config["spec"]["tenantNamespace"], SRIOV_NAMESPACE})
+        tenant_objects = folder.load(tenant_dir, {ResourceSpec.of(config).tenant_namespace, SRIOV_NAMESPACE})
         infra_dir = Path(options.infra) if options.infra else None if options.tenant else examples / "infra"
         spaces = {config["metadata"]["namespace"], INFRA_OVN_NAMESPACE}
         infra_objects = folder.load(infra_dir, spaces) if infra_dir else _default_pool(config)
     images = {"agent": f"example.com/dpu-agent@{_PLACEHOLDER_DIGEST}", **related_images(os.environ)}
     if not infra_dir:
         images = {"ovnkube": f"example.com/ovnkube@{_PLACEHOLDER_DIGEST}", **images}
-    tenant = folder.tenant_cluster(tenant_objects, namespace=config["spec"]["tenantNamespace"])
+    tenant = folder.tenant_cluster(tenant_objects, namespace=ResourceSpec.of(config).tenant_namespace)
     infra_objects = {**infra_objects, **_placeholder_kubeconfig(config)}
     infra = folder.infra_cluster(
         config,
@@ -103,15 +104,14 @@ def _plan(options: RenderOptions) -> TenantPlan:
 
 def _default_pool(config: Obj) -> dict[Ref, Obj]:
     """Return a typical MachineConfigPool, for use without --infra-dir."""
-    name = config["spec"]["poolName"]
+    name = ResourceSpec.of(config).pool_name
     return {Ref(MACHINE_CONFIG_POOL, None, name): pool_state.of_role(name)}
 
 
 def _placeholder_kubeconfig(config: Obj) -> dict[Ref, Obj]:
     """Return a placeholder for the pods' kubeconfig Secret, so the output is complete but has no real credentials."""
     namespace = config["metadata"]["namespace"]
-    spec = config["spec"]
-    name = spec.get("nodeKubeConfigFile") or spec["kubeConfigFile"]
+    name = ResourceSpec.of(config).dpus_secret
     cluster = {"server": "https://api.example.com:6443", "certificate-authority-data": _base64("no certificate\n")}
     kubeconfig = {
         "clusters": [{"name": "example", "cluster": cluster}],

@@ -117,13 +117,13 @@ async def _infra(cluster: Cluster, shared: Source, config: Obj, now: dt.datetime
 async def _tenant(cluster: Cluster, infra: InfraCluster, keys: Sequence[TenantKey], *, at_once: int) -> TenantCluster:
     """Read a resource's tenant with the operator's kubeconfig."""
     space = infra.namespace
-    name = infra.spec["kubeConfigFile"]
+    name = infra.spec.kube_config_file
     reading = credentials.read(await seen(cluster, Ref(SECRET, space, name)), name=name, namespace=space)
     if reading.access is None:
         return _unread(reading.credential.problem or f"Secret {space}/{name} may not be read.")
     # The connect timeout is generous, because parsing other responses blocks the event loop meanwhile.
     access = reading.access.with_retries()
-    namespace = infra.spec["tenantNamespace"]
+    namespace = infra.spec.tenant_namespace
     by_mac = any(map(mac_addresses.reported, pool_state.members(infra.pool.object, infra.nodes)))
     try:
         async with Cluster(access, request_timeout=TENANT_TIMEOUT, connect_timeout=TENANT_TIMEOUT) as client:

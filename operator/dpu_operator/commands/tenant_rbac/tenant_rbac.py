@@ -19,11 +19,11 @@ from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.model.prose import listed
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe.once import find
 from dpu_operator.observe.scope import REQUIRED
 from dpu_operator.plan.compose import OPTIONAL_OBJECTS
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.nodes.mapping import map_nodes
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABLE, override_variables
 from dpu_operator.plan.nodes.variables import NODE_ENV, assignments
@@ -114,12 +114,12 @@ def build_purpose(
         role = NodeRole.LIMITED
     return Purpose(
         keys=watched(topology),
-        tenant_namespace=config["spec"]["tenantNamespace"],
+        tenant_namespace=ResourceSpec.of(config).tenant_namespace,
         node_role=None if node_identity and role is NodeRole.LIMITED else role,
         nodes=sorted(nodes),
         sriov_namespace=SRIOV_NAMESPACE if card_macs else "",
         maintenance=maintenance,
-        taints=MaintenanceSettings.from_spec(config["spec"]).taint_hosts,
+        taints=ResourceSpec.of(config).maintenance.taint_hosts,
         has_policies=minor is None or minor >= _POLICIES_SINCE,
         token_renewal=token_renewal,
     )
@@ -145,7 +145,7 @@ async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str], set[s
     """
     namespace = config["metadata"]["namespace"]
     name = config["metadata"]["name"]
-    pool = config["spec"]["poolName"]
+    pool = ResourceSpec.of(config).pool_name
     with user_errors(access, "read nodes, machineconfigpools and the resource's namespace"):
         async with Cluster(access) as cluster:
             live = await find(cluster, Ref(OVN_KUBE_CONFIG, namespace, name))

@@ -14,6 +14,7 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import snapshot
 from dpu_shared import console
 
@@ -69,7 +70,7 @@ async def _read_clusters(
     with user_errors(infra_client.access, "list nodes and ovnkubeconfigs"):
         infra = await snapshot.infra_cluster(infra_client, config)
     with user_errors(tenant_client.access, PERMISSIONS, which="tenant"):
-        namespace = config["spec"]["tenantNamespace"]
+        namespace = ResourceSpec.of(config).tenant_namespace
         tenant = await snapshot.tenant_cluster(tenant_client, namespace=namespace, card_macs=True)
     snapshot.require_tenant(tenant, infra)
     return Verifier(

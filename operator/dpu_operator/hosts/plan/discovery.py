@@ -30,7 +30,7 @@ def find_hosts(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, 
     """Return the hosts sorted by name, and an obstacle for each DPU that has no host."""
     dpus = {name_of(node): node for node in pool_state.members(infra.pool.object, infra.nodes)}
     if not dpus:
-        pool = infra.spec["poolName"]
+        pool = infra.spec.pool_name
         empty_pool = host_problem(
             f"The pool {pool} has no DPU in the infra cluster.", "See `dpu-operator check -f FILE`."
         )

@@ -27,7 +27,6 @@ from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR
 from dpu_operator.plan.reports import HOST_REMEDIES, host_state, report_on, waits_for_empty_host
 from dpu_operator.plan.tenant.node_identity import HOST_ADDRESS_SINCE
 from dpu_operator.plan.tenant.topology import detect
-from dpu_shared.host_config import HostConfig
 
 
 def phases(
@@ -69,7 +68,7 @@ def failure_record(host: HostState, checks: str) -> Obj:
 
 
 def _agent_state(dpu: ServingDpu) -> tuple[Reason, str]:
-    config_hash = HostConfig.from_spec(dpu.infra.spec.get("hostConfig") or {}).config_hash()
+    config_hash = dpu.infra.spec.host_config.config_hash()
     return host_state(dpu.node, config_hash, dpu.infra.now)
 
 

@@ -19,12 +19,12 @@ from dpu_operator.hosts.plan.names import (
 )
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.ownership import is_ours
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.model.fields import full_name, name_of, text_at
 from dpu_operator.model.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import HOST_LABEL, RESOURCE_ANNOTATION, Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.nodes.host_label import (
     ATTEMPT,
     EVICTED,
@@ -75,7 +75,7 @@ def obstacle(seen: Observation, configs: Iterable[Obj]) -> Problem | None:
 
 def _wanted_hosts(seen: Observation, config: Obj) -> list[str]:
     """Include those that a command has taken back: the removal erases the mark that keeps the operator off them."""
-    settings = HostsSettings.from_spec(config["spec"])
+    settings = ResourceSpec.of(config).hosts
     if settings.paused or _is_terminating(config):
         return []
     selected = {name for name, node in seen.nodes.items() if settings.selects(node)}

@@ -11,9 +11,9 @@ from dpu_operator.hosts.plan import hand_over
 from dpu_operator.hosts.plan.discovery import serving_dpus
 from dpu_operator.hosts.plan.host_state import ServingDpu, has_own_network, is_handed_over, network_label
 from dpu_operator.hosts.plan.schedule import Direction, Move, recorded_direction, recorded_time
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import natural
 from dpu_operator.model.reasons import Reason
@@ -61,7 +61,7 @@ class SpecDiff:
 
 def diff_spec(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, ServingDpu] | None = None) -> SpecDiff:
     """Return the hosts that are done, and those that have yet to move. Pass each host's DPU if that is known."""
-    settings = HostsSettings.from_spec(infra.spec)
+    settings = infra.spec.hosts
     label = network_label(tenant)
     if left_over := _left_over(infra.config, settings):
         settings = replace(settings, paused=True)
@@ -97,7 +97,7 @@ def diff_spec(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, Ser
         move.host for move in moves if move.direction is Direction.HAND_OVER and (move.waits or move.has_joined)
     }:
         moves = _with_dpus(moves, new, serving_dpus(infra, tenant) if dpus is None else dpus)
-    for name in (settings.names | settings.take_back) - set(map(name_of, tenant.nodes)):
+    for name in settings.named - set(map(name_of, tenant.nodes)):
         direction = Direction.TAKE_BACK if name in settings.take_back else Direction.HAND_OVER
         message = f"The tenant has no node {name}."
         moves.append(Move(name, direction, held=Reason.HOST_AWAITS_DPU, message=message, exists=False))
@@ -109,7 +109,7 @@ def _left_over(config: Obj, settings: HostsSettings) -> tuple[str, ...]:
     hosts = map_at(config, "spec", "hosts")
     paths = field_owners.recorded(config, field_owners.LEFT_OVER)
     keys = sorted({path[2] for path in paths if path[:2] == ("spec", "hosts") and len(path) > 2})
-    without = {key: HostsSettings.from_spec({"hosts": hosts | {key: None}}) for key in keys if key in hosts}
+    without = {key: HostsSettings.parse(hosts | {key: None}) for key in keys if key in hosts}
     return tuple(f"spec.hosts.{key}" for key, other in without.items() if other != settings)
 
 

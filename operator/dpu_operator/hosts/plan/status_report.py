@@ -6,15 +6,16 @@ from functools import cached_property
 
 from dpu_operator.hosts.plan.checks.result import POOL_CHECK, CheckGroup, grouped
 from dpu_operator.hosts.plan.schedule import Direction, Move
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.spec_diff import SpecDiff
 from dpu_operator.model import consent
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.fields import condition, map_at, text_at
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, HostsReport, Truth
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.model.reasons import Reason
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.field_owners import REMEDY
 from dpu_shared.safe_text import bounded
 
@@ -174,7 +175,7 @@ class StatusBuilder:
 
 def is_used(config: Obj) -> bool:
     """Return whether a resource has `spec.hosts`, or had it and may have left a host under way."""
-    return "hosts" in config["spec"] or bool(map_at(config, "status", "hosts"))
+    return ResourceSpec.of(config).has_hosts or bool(map_at(config, "status", "hosts"))
 
 
 def unknown(config: Obj, why: str) -> HostsReport:

@@ -13,7 +13,7 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.kinds import POD
 from dpu_operator.model.objects import Ref
-from dpu_shared.host_config import HostConfig, Offload
+from dpu_shared.host_config import Offload
 
 PERMISSIONS = "create namespaces, Services and pods"
 
@@ -50,7 +50,7 @@ class Verifier:
                 ]
 
     async def _offload(self, infra: Cluster, host: str, server: Ref) -> CheckLine:
-        enabled = HostConfig.from_spec(self.infra.spec["hostConfig"]).hardware_offload is Offload.ENABLED
+        enabled = self.infra.spec.host_config.hardware_offload is Offload.ENABLED
         dpu = next((name_of(each.dpu) for each in find_hosts(self.infra, self.tenant)[0] if each.name == host), "")
         flows = Flows(problem=f"No DPU of this OVNKubeConfig is mapped to {host}.")
         if enabled and dpu:

@@ -60,6 +60,7 @@ from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.kinds import NODE, POD, SECRET, Kind, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import HostWork, Patch, TenantPlan
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import clusters, credentials, once
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR, OPERAND_SELECTOR, WRITTEN_KINDS, operand_pod
 from dpu_operator.observe.watches import dpu_cluster, dpu_permissions, drain_permissions, dry_runs
@@ -72,8 +73,6 @@ from dpu_operator.observe.watches.starting_pods import StartingPods
 from dpu_operator.observe.watches.tenant import TenantWatches
 from dpu_operator.plan.cluster_identity import cluster_id, is_expected, recorded_id, tenant_id
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds, host_taints_applied
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import kubeconfig_name
 from dpu_operator.registry.resolver import Resolver
 
 SYNC_TIMEOUT = 15.0
@@ -93,6 +92,7 @@ class WatchContext(Protocol):
     cluster: Cluster
     infra: InfraWatches
     configs: dict[str, Obj]
+    specs: dict[str, ResourceSpec]
     images: Mapping[str, str]
     delivery: Kind
     registries: Resolver
@@ -184,7 +184,7 @@ class ResourceWatches:
     def _secret_changed(self, secret: Obj | None) -> None:
         """Start watching the tenant as soon as there is a kubeconfig. Reads need not wait for the finalizer."""
         if self._last_access is None and not self.deleting:
-            self._start_tenant(self._read(self.config["spec"]["kubeConfigFile"]).access)
+            self._start_tenant(self._read(self._spec.kube_config_file).access)
         self._on_infra(SECRET, secret)
 
     def _status_input_changed(self) -> None:
@@ -196,6 +196,10 @@ class ResourceWatches:
     def config(self) -> Obj:
         """The OVNKubeConfig as the API server has it."""
         return self._controller.configs[self._uid]
+
+    @property
+    def _spec(self) -> ResourceSpec:
+        return self._controller.specs[self._uid]
 
     @property
     def owner(self) -> str:
@@ -211,7 +215,7 @@ class ResourceWatches:
 
     async def refresh(self) -> None:
         """Restart the tenant's watches if its kubeconfig has changed. If it is rejected, keep the last known state."""
-        reading = self._read(self.config["spec"]["kubeConfigFile"])
+        reading = self._read(self._spec.kube_config_file)
         if reading.credential.seen is Visibility.UNSEEN:
             return
         self._credential = reading.credential
@@ -249,7 +253,7 @@ class ResourceWatches:
 
     @property
     def _tenant_namespace(self) -> str:
-        return str(self.config["spec"].get("tenantNamespace", "openshift-ovn-kubernetes"))
+        return self._spec.tenant_namespace
 
     def _start_tenant(self, access: Access | None) -> None:
         if access:
@@ -416,7 +420,7 @@ class ResourceWatches:
         controller = self._controller
         config = self.config
         self._watch_gates()
-        machine_configs = await controller.infra.machine_configs(config["spec"]["poolName"])
+        machine_configs = await controller.infra.machine_configs(self._spec.pool_name)
         gates = await self._list_gates() if list_gates else {}
         source = controller.infra.found() | self.namespace.found() | machine_configs | gates
         others = tuple(other for uid, other in controller.configs.items() if uid != self._uid)
@@ -427,7 +431,7 @@ class ResourceWatches:
         comparison = self._compare_with_tenant(reading.access)
         return dataclasses.replace(
             infra,
-            node_credential=comparison.applied_to(reading.credential, kubeconfig_name(infra)),
+            node_credential=comparison.applied_to(reading.credential, infra.spec.dpus_secret),
             node_credential_unverified=not comparison.done,
             siblings=controller.claims.of_siblings(self._uid),
             dpu_permissions=self._pod_permissions.of(reading.access),
@@ -473,7 +477,7 @@ class ResourceWatches:
 
     def _node_reading(self) -> credentials.Reading:
         """Return the pods' kubeconfig, which defaults to the operator's."""
-        name = self.config["spec"].get("nodeKubeConfigFile")
+        name = self._spec.node_kube_config_file
         if name:
             return self._read(name)
         return credentials.Reading(self._credential, self.tenant.access if self.tenant else None)
@@ -496,7 +500,7 @@ class ResourceWatches:
             return None
         terminating = text_at(infra.namespace_object.object, "metadata", "deletionTimestamp")
         last = self._last_access if terminating else None
-        return self._read(self.config["spec"]["kubeConfigFile"]).access or last
+        return self._read(self._spec.kube_config_file).access or last
 
     async def close_tenant(self) -> None:
         """Stop the tenant's watches and checks. The last known state is kept until `refresh` restarts them."""
@@ -525,6 +529,6 @@ def _suspended(violation: str) -> TenantCluster:
 def _drains_hosts(config: Obj) -> bool:
     """Return whether draining is enabled, or was enabled and may have left gate pods or cordoned hosts behind."""
     types = {condition["type"] for condition in config.get("status", {}).get("conditions", [])}
-    return MaintenanceSettings.from_spec(config["spec"]).drain_hosts or not types.isdisjoint(
+    return ResourceSpec.of(config).maintenance.drain_hosts or not types.isdisjoint(
         {drain_gate_ready.TYPE, host_drain_proceeds.TYPE}
     )

@@ -1,8 +1,8 @@
 """The condition DeletionProtected: whether the infra cluster enforces `spec.deletionProtection`."""
 
 from dpu_operator.model.clusters import InfraCluster, Visibility
-from dpu_operator.model.fields import list_at, text_at
-from dpu_operator.model.kinds import VALIDATING_POLICY, VALIDATING_POLICY_BINDING, Obj
+from dpu_operator.model.fields import list_at
+from dpu_operator.model.kinds import VALIDATING_POLICY, VALIDATING_POLICY_BINDING
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.reasons import Reason
@@ -24,10 +24,6 @@ _INSTALL = (
     "With OLM, run `kubectl apply -f charts/dpu-network-operator/policies`. With Helm, upgrade the release with the "
     "value admissionPolicy=true."
 )
-
-
-def is_requested(config: Obj) -> bool:
-    return text_at(config, "spec", "deletionProtection") == "Enabled"
 
 
 def condition(infra: InfraCluster) -> Condition:

@@ -84,7 +84,7 @@ def evaluate(situation: Situation) -> Evaluation:
         conditions.append(host_taints_applied.condition(infra, tenant, taints))
     if connected := host_pods_connected.condition(health, tenant.pod_list_gap):
         conditions.append(connected)
-    if deletion_protected.is_requested(infra.config):
+    if infra.spec.deletion_protection:
         conditions.append(deletion_protected.condition(infra))
     serving = ovnkube_ready.ready_pods(situation.daemon_set, infra.owner, situation.waits)
     overall = summary.summary(conditions, infra.conditions, infra.now, serving=serving, records=health)

@@ -8,8 +8,8 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason, known_reason
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.maintenance import taints as host_taints
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.maintenance.taints import NO_EXECUTE, TaintedHost, Taints
 
 TYPE = "HostTaintsApplied"
@@ -55,7 +55,7 @@ def describe_refusal(why: str) -> str:
 
 def is_used(config: Obj) -> bool:
     """Return whether `taintHosts` is enabled, or was enabled and may have left a taint behind."""
-    return MaintenanceSettings.from_spec(config["spec"]).taint_hosts or condition_of(config, TYPE) is not None
+    return ResourceSpec.of(config).maintenance.taint_hosts or condition_of(config, TYPE) is not None
 
 
 def may_have_taints(config: Obj) -> bool:

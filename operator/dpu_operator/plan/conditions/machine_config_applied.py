@@ -10,7 +10,6 @@ from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.conditions.ovnkube_ready import of_daemon_set
 from dpu_operator.plan.delivery import agent_daemonset, agent_rollout, disruption, pool_stall, pool_state
-from dpu_operator.plan.delivery.conflict import pool_name
 from dpu_operator.plan.delivery.machineconfig import ROLE_LABEL, labels, missing_in, ref_of
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
 from dpu_operator.plan.diff import is_ours
@@ -80,7 +79,7 @@ def _by_daemon_set(infra: InfraCluster, desired: Obj | None, problem: Problem | 
 
 def pool_problem(infra: InfraCluster) -> Condition | None:
     """Return a False or Unknown condition unless the pool is known to be usable."""
-    name = pool_name(infra.config)
+    name = infra.spec.pool_name
     if name in BUILT_IN_POOLS:
         return _false(
             Reason.POOL_INVALID,

@@ -14,7 +14,7 @@ from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.conditions.host_taints_applied import may_have_taints
 from dpu_operator.plan.conditions.machine_config_applied import absent
 from dpu_operator.plan.delivery import agent_daemonset, pool_stall, pool_state
-from dpu_operator.plan.delivery.conflict import conflict, pool_name
+from dpu_operator.plan.delivery.conflict import conflict
 from dpu_operator.plan.delivery.machineconfig import machine_config_name, ref_of
 from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.maintenance import pool_drains
@@ -60,7 +60,7 @@ def removal(infra: InfraCluster) -> RemovalProgress:
         )
     if pool is None:
         missing = absent(
-            infra.pool, f"MachineConfigPool {pool_name(infra.config)}", Reason.POOL_NOT_FOUND, "Nothing is left to do."
+            infra.pool, f"MachineConfigPool {infra.spec.pool_name}", Reason.POOL_NOT_FOUND, "Nothing is left to do."
         )
         return RemovalProgress(done=missing.status is Truth.FALSE, message=missing.message)
     return _check_pool_cleared(infra, pool)
@@ -108,7 +108,7 @@ def _skip_hint(infra: InfraCluster) -> str:
 
 def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> RemovalProgress:
     name = name_of(pool)
-    ours = machine_config_name(pool_name(infra.config))
+    ours = machine_config_name(infra.spec.pool_name)
     skip_hint = _skip_hint(infra)
     if ours in pool_state.sources(pool, "spec"):
         failed = pool_state.condition(pool, "RenderDegraded")

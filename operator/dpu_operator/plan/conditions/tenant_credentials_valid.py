@@ -12,7 +12,7 @@ from dpu_operator.model.clusters import (
     TenantKey,
     Visibility,
 )
-from dpu_operator.model.fields import labels_of, name_of, text_at
+from dpu_operator.model.fields import labels_of, name_of
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
@@ -70,8 +70,8 @@ def next_overdue_denial(tenant: TenantCluster, now: dt.datetime) -> dt.datetime 
 def expiry_times(infra: InfraCluster, tenant: TenantCluster) -> dict[str, dt.datetime]:
     """Return the expiry time of each kubeconfig that has one, by the name of its Secret."""
     known = (
-        (text_at(infra.spec, "kubeConfigFile"), tenant.credential),
-        (text_at(infra.spec, "nodeKubeConfigFile"), infra.node_credential),
+        (infra.spec.kube_config_file, tenant.credential),
+        (infra.spec.node_kube_config_file, infra.node_credential),
     )
     return {secret: credential.expires for secret, credential in known if secret and credential.expires}
 
@@ -99,8 +99,8 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
     shows how ovnkube on the DPUs must authenticate, and whether their kubeconfig supports that.
     """
     wanted = wanted or Desired()
-    name = text_at(infra.spec, "kubeConfigFile")
-    node_name = text_at(infra.spec, "nodeKubeConfigFile")
+    name = infra.spec.kube_config_file
+    node_name = infra.spec.node_kube_config_file
     unusable = _check_usable(f"Secret {infra.namespace}/{name}", tenant.credential, infra.now)
     if unusable is None and node_name and node_name != name:
         unusable = _check_usable(f"Secret {infra.namespace}/{node_name}", infra.node_credential, infra.now)
@@ -143,7 +143,7 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
 
 def dpu_credential_problem(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
     """Return why ovnkube could not work with the DPUs' kubeconfig, or None if no reason is known."""
-    name = text_at(infra.spec, "nodeKubeConfigFile") or text_at(infra.spec, "kubeConfigFile")
+    name = infra.spec.dpus_secret
     secret = f"Secret {infra.namespace}/{name}"
     if infra.dpu_permissions.accepted is False or infra.dpu_permissions.untrusted:
         return _rejected(secret, infra.dpu_permissions)
@@ -174,8 +174,8 @@ def _check_withdrawn(infra: InfraCluster, tenant: TenantCluster) -> Condition | 
 def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
     """Return a condition if the DPUs' kubeconfig is known to lack a permission that it needs."""
     allowed = infra.dpu_permissions
-    own = text_at(infra.spec, "nodeKubeConfigFile")
-    secret = f"Secret {infra.namespace}/{own or text_at(infra.spec, 'kubeConfigFile')}"
+    own = infra.spec.node_kube_config_file
+    secret = f"Secret {infra.namespace}/{infra.spec.dpus_secret}"
 
     def remedy(command: str) -> str:
         also = "" if own else ", and set spec.nodeKubeConfigFile to a Secret with the kubeconfig of the DPUs' account"

@@ -27,7 +27,7 @@ def ref_of(infra: InfraCluster) -> Ref:
 
 def role_problem(infra: InfraCluster) -> str:
     """Return why the role in `spec.poolName` cannot be used, or an empty string."""
-    role = _role(infra)
+    role = infra.spec.pool_name
     if role not in _NO_DPUS:
         return ""
     return f"Nodes with the role {role} are not DPUs. Give the DPUs their own role, and use it in a new OVNKubeConfig."
@@ -42,11 +42,11 @@ def daemon_set(infra: InfraCluster, *, host_config: host.HostConfig, agent_image
     made = manifest(NAME)
     made["metadata"] = meta(infra, NAME)
     pod = made["spec"]["template"]["spec"]
-    pod["nodeSelector"][pool_state.role_label(_role(infra))] = ""
+    pod["nodeSelector"][pool_state.role_label(infra.spec.pool_name)] = ""
     pod["serviceAccountName"] = SERVICE_ACCOUNT_NAME
     (container,) = pod["containers"]
     container["image"] = checked_image(agent_image)
-    if kubeconfig := infra.spec.get("kubeletKubeConfig"):
+    if kubeconfig := infra.spec.kubelet_kube_config:
         container["args"] = [*container["args"], f"--kubelet-kubeconfig={kubeconfig}"]
     (variable,) = container["env"]
     variable |= {"name": host.VARIABLE, "value": host_config.to_json()}
@@ -60,9 +60,5 @@ def _ours(infra: InfraCluster) -> Obj | None:
 
 def no_machines(infra: InfraCluster) -> str:
     """Return the message for a role without nodes."""
-    label = pool_state.role_label(_role(infra))
+    label = pool_state.role_label(infra.spec.pool_name)
     return f"No node has the label {label}. Give it to the DPUs: `kubectl label node <DPU> {quoted(label)}=`."
-
-
-def _role(infra: InfraCluster) -> str:
-    return str(infra.spec["poolName"])

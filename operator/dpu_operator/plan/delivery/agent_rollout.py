@@ -39,7 +39,7 @@ def with_update_strategy(rest: Obj, live: Obj | None, infra: InfraCluster) -> Ob
 
 def waits(infra: InfraCluster) -> tuple[UnreadyDpu, ...]:
     """Return the DPUs that are down, sorted by name, each with a remedy."""
-    label = pool_state.role_label(str(infra.spec["poolName"]))
+    label = pool_state.role_label(infra.spec.pool_name)
     found = []
     for node in _away(infra):
         why = text_at(condition(node, "Ready"), "message").rstrip(". ")

@@ -58,7 +58,7 @@ def _other_nodes(infra: InfraCluster) -> Problem | None:
         return None
     return Problem(
         Reason.POOL_HAS_OTHER_NODES,
-        f"The {infra.delivery.kind} is not created, because pool {infra.spec['poolName']} has nodes without the "
+        f"The {infra.delivery.kind} is not created, because pool {infra.spec.pool_name} has nodes without the "
         f"label {DPU_LABEL}: {listed(names, _NAMED)}.",
         "If they are DPUs, label them. Otherwise remove them from the pool, or recreate this OVNKubeConfig with the "
         "DPUs' pool in spec.poolName.",

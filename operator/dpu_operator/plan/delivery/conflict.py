@@ -5,6 +5,7 @@ from dpu_operator.model.fields import full_name, list_at, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import OWNER_ANNOTATION
 from dpu_operator.model.reasons import Reason
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.delivery.machineconfig import ref_of
 
 
@@ -21,7 +22,7 @@ def conflict(infra: InfraCluster) -> Obj | None:
 
 
 def _precedes(other: Obj, infra: InfraCluster) -> bool:
-    if pool_name(other) == pool_name(infra.config):
+    if ResourceSpec.of(other).pool_name == infra.spec.pool_name:
         # The MachineConfig is written before the status that says so.
         owner = text_at(infra.live.get(ref_of(infra)), "metadata", "annotations", OWNER_ANNOTATION)
         if owner in (infra.owner, full_name(other)):
@@ -55,8 +56,8 @@ def conflict_problem(infra: InfraCluster) -> str:
     first = conflict(infra)
     if first is None:
         return ""
-    if pool_name(first) == pool_name(infra.config):
-        where = f"uses the pool {pool_name(first)}"
+    if ResourceSpec.of(first).pool_name == infra.spec.pool_name:
+        where = f"uses the pool {infra.spec.pool_name}"
         remedy = "Recreate this OVNKubeConfig with another pool"
     else:
         where = "is in the same namespace"
@@ -65,7 +66,3 @@ def conflict_problem(infra: InfraCluster) -> str:
         f"OVNKubeConfig {full_name(first)} {where} and takes precedence, so this one is ignored. "
         f"{remedy}, or delete one of the two."
     )
-
-
-def pool_name(config: Obj) -> str:
-    return text_at(config, "spec", "poolName")

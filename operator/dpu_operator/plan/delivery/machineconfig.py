@@ -57,7 +57,7 @@ def machine_config_name(pool: str) -> str:
 
 
 def ref_of(infra: InfraCluster) -> Ref:
-    return Ref(MACHINE_CONFIG, None, machine_config_name(str(infra.spec["poolName"])))
+    return Ref(MACHINE_CONFIG, None, machine_config_name(infra.spec.pool_name))
 
 
 def labels(pool: str) -> dict[str, str]:
@@ -74,7 +74,7 @@ def machine_config(infra: InfraCluster, *, tree: Tree, host_config: host.HostCon
     Raises:
         UserError: the image is missing or is not a valid reference, or the result fails `verify`.
     """
-    pool = str(infra.spec["poolName"])
+    pool = infra.spec.pool_name
     files = {
         **tree,
         host.PATH: TreeFile(0o644, host_config.to_json().encode()),

@@ -29,7 +29,6 @@ from dpu_operator.plan.reports import (
     report_on,
     waits_for_empty_host,
 )
-from dpu_shared.host_config import HostConfig
 
 _POOL_IN_PROGRESS = (
     Reason.UPDATING, Reason.POOL_PAUSED, Reason.POOL_STALLED, Reason.NODE_DEGRADED, Reason.MACHINES_LEFT_OUT
@@ -106,7 +105,7 @@ class _Evaluator:
         self._pods = {text_at(pod, "spec", "nodeName"): pod for pod in infra.pods}
         self._common = {fact.subject: fact for fact in findings.common}
         self._without_function = host_pods.without_function(tenant, infra.now)
-        self._config_hash = HostConfig.from_spec(infra.spec.get("hostConfig") or {}).config_hash()
+        self._config_hash = infra.spec.host_config.config_hash()
         self._target = pool_state.target(infra.pool.object or {})
         stalled = self._applied is not None and self._applied.reason is Reason.POOL_STALLED
         self._blockers = pool_stall.blockers(infra) if stalled else set()

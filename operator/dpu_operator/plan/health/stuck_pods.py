@@ -19,7 +19,6 @@ from dpu_operator.plan.health import findings
 from dpu_operator.plan.health.host_pods import GRANT_EVICTIONS, NAMED, delete_command
 from dpu_operator.plan.maintenance import finished_pods
 from dpu_operator.plan.maintenance.reboots import EVICT
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 
 _WAITS = (Reason.PODS_STUCK, Reason.WORKLOAD_STUCK)
 _GRANT_LISTS = (
@@ -128,7 +127,7 @@ class StuckPods:
         pods = self._finished[host]
         message = f"Finished pods on {host} still hold virtual functions, which can block new pods: {_names(pods)}."
         disposable = [pod for pod in pods if pod.is_disposable]
-        if disposable and MaintenanceSettings.from_spec(self._infra.spec).recreate_pods:
+        if disposable and self._infra.spec.maintenance.recreate_pods:
             obstacle = self._eviction_obstacle(disposable)
             if not obstacle:
                 message = f"{message} The operator deletes those that their controllers have replaced."

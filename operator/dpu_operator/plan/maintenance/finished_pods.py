@@ -17,7 +17,6 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Evict, HostWork
 from dpu_operator.model.pod_waits import FinishedPod
 from dpu_operator.plan.maintenance.reboots import EVICT
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 
 _AT_ONCE = 250
 """Evictions in one plan. The next plan's taints and drains wait for them."""
@@ -40,7 +39,7 @@ def with_evictions(
     """Add the evictions of the disposable pods on these hosts, if `recreatePods` is enabled."""
     own = (pod for host, pods in by_host(tenant).items() if host in hosts for pod in pods)
     disposable = [pod for pod in own if pod.is_disposable]
-    if not (disposable and MaintenanceSettings.from_spec(infra.spec).recreate_pods):
+    if not (disposable and infra.spec.maintenance.recreate_pods):
         return work
     work = dataclasses.replace(work or HostWork(), needs_permissions=True)
     missing = tenant.drain_permissions.missing

@@ -10,10 +10,10 @@ from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import HostWork, Patch
 from dpu_operator.model.service import Services
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.delivery.conflict import conflict, pool_name
+from dpu_operator.plan.delivery.conflict import conflict
 from dpu_operator.plan.delivery.machineconfig import machine_config_name, ref_of
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.plan.maintenance import cases, gate, settings
+from dpu_operator.plan.maintenance import cases, gate
 from dpu_operator.plan.maintenance import reboots as recreating
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance import taints as host_taints
@@ -46,14 +46,14 @@ def evaluate(
     return cases.evaluate(
         infra, tenant,
         members=members, mapped=mapped, current=current, config_hash=host.config_hash(),
-        most=settings.MaintenanceSettings.from_spec(infra.spec).max_unavailable, wanted=drained,
+        most=infra.spec.maintenance.max_unavailable, wanted=drained,
         retired=retired(infra), services=services,
     )  # fmt: skip
 
 
 def in_removal(infra: InfraCluster) -> bool:
     """Return whether hosts are drained or tainted while the pool removes the MachineConfig of a deleted resource."""
-    wanted = settings.MaintenanceSettings.from_spec(infra.spec)
+    wanted = infra.spec.maintenance
     protects_hosts = wanted.drain_hosts or wanted.taint_hosts
     return protects_hosts and not is_namespace_terminating(infra) and _removal_can_drain(infra)
 
@@ -73,7 +73,7 @@ def _removal_can_drain(infra: InfraCluster) -> bool:
 def retired(infra: InfraCluster) -> frozenset[str]:
     """Return the DPUs that have rebooted without the deleted MachineConfig. The others still serve their hosts."""
     pool = infra.pool.object
-    ours = machine_config_name(pool_name(infra.config))
+    ours = machine_config_name(infra.spec.pool_name)
     if not infra.deleting or pool is None or not infra.live_complete or ref_of(infra) in infra.live:
         return frozenset()
     return frozenset() if ours in pool_state.sources(pool, "spec") else pool_state.cleared_names(infra, pool, ours)
@@ -84,7 +84,7 @@ def skips_wait(infra: InfraCluster) -> bool:
 
 
 def _drains_hosts(infra: InfraCluster) -> bool:
-    return settings.MaintenanceSettings.from_spec(infra.spec).drain_hosts and not is_namespace_terminating(infra)
+    return infra.spec.maintenance.drain_hosts and not is_namespace_terminating(infra)
 
 
 def is_namespace_terminating(infra: InfraCluster) -> bool:

@@ -12,7 +12,6 @@ from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import full_name, name_of, text_at
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.pods import cordoned_at, is_terminating, pods_to_evict
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 
 EVICTION_TIMEOUT = dt.timedelta(minutes=1)
 """A drain requests all evictions at its start, so that of a pod that is not terminating by then was refused."""
@@ -38,7 +37,7 @@ def deadlines(infra: InfraCluster) -> list[dt.datetime]:
 
 def _drains(infra: InfraCluster) -> Iterator[_Drain]:
     # A drain gate holds a drain on purpose, for as long as the host takes. HostDrainProceeds reports that wait.
-    has_gates = MaintenanceSettings.from_spec(infra.spec).drain_hosts
+    has_gates = infra.spec.maintenance.drain_hosts
     for node in filter(pool_state.awaits_drain, pool_state.members(infra.pool.object, infra.nodes)):
         since = cordoned_at(node)
         if since is None:

@@ -15,7 +15,6 @@ from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Evict, HostStep, Patch
 from dpu_operator.plan.maintenance import pods
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import minor_of
 from dpu_shared.node_report import NodeReport
@@ -93,7 +92,7 @@ def evaluate(
     have, and `release` is the tenant's version.
     """
     reports = {name_of(node): boot_report(node) for node in members}
-    recreate = MaintenanceSettings.from_spec(infra.spec).recreate_pods
+    recreate = infra.spec.maintenance.recreate_pods
     if not any(reports.values()):
         return Reboots(recreate=True, reported=False) if recreate else None
     nodes = {name_of(node): node for node in tenant.nodes}

@@ -27,7 +27,7 @@ from dpu_operator.model.planned import NodeNote, Patch
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.service import MOVES, UNSERVED, Evidence, HostService, Service, Services, Traffic, Work
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
+from dpu_operator.model.spec import MaintenanceSettings
 from dpu_operator.plan.node_index import indexed
 
 NO_SCHEDULE = "NoSchedule"
@@ -82,7 +82,7 @@ def evaluate(infra: InfraCluster, tenant: TenantCluster, services: Services, own
 
     `own` are the hosts of this resource's DPUs, and those that have no DPU.
     """
-    settings = MaintenanceSettings.from_spec(infra.spec)
+    settings = infra.spec.maintenance
     if not settings.taint_hosts and not any(tainted_by(node) == infra.owner for node in tenant.nodes):
         return None
     nodes_known = {tenant.nodes_visibility, infra.nodes_visibility} == {Visibility.PRESENT}

@@ -37,8 +37,6 @@ WARNINGS = "dpu.openshift.io/warnings"
 """Node annotation: the warnings of the operator's last transition, one on each line."""
 _HOSTS_COMMAND_SINCE = (4, 20)
 """The first release that `dpu-operator hosts` supports."""
-CPU_LABELS = re.compile(r"feature\.node\.kubernetes\.io/(cpu|kernel)-|[a-z-]+\.node\.kubevirt\.io/")
-"""The labels that the operator does not keep. Node Feature Discovery and KubeVirt put hundreds on each Node."""
 _RENDERED_FOR_HOSTS = re.compile(r"rendered-dpu-host(-[0-9a-f]+)?")
 _LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 _BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")

@@ -68,10 +68,6 @@ def node_user(tenant_node: str) -> str:
     return f"system:node:{tenant_node}"
 
 
-def kubeconfig_name(infra: InfraCluster) -> str:
-    return text_at(infra.spec, "nodeKubeConfigFile") or text_at(infra.spec, "kubeConfigFile")
-
-
 def bootstrap_ref(namespace: str, generation: int = 0) -> Ref:
     return Ref(SECRET, namespace, f"{BOOTSTRAP}-{generation}" if generation else BOOTSTRAP)
 
@@ -110,12 +106,12 @@ def has_returned_to_token(infra: InfraCluster) -> bool:
 
 
 def _annotation(infra: InfraCluster, key: str) -> str:
-    return text_at(infra.live.get(Ref(SECRET, infra.namespace, kubeconfig_name(infra))), "metadata", "annotations", key)
+    return text_at(infra.live.get(Ref(SECRET, infra.namespace, infra.spec.dpus_secret)), "metadata", "annotations", key)
 
 
 def bootstrap_secret(infra: InfraCluster, *, node_identity: bool = True, tenant_id: str = "") -> Obj | Problem:
     """Return the Secret, or the problem that prevents it. A problem never quotes the kubeconfig's content."""
-    name = kubeconfig_name(infra)
+    name = infra.spec.dpus_secret
     where = f"Secret {infra.namespace}/{name}"
     if infra.node_credential.problem:
         # Never parse a kubeconfig that was rejected: it may be malicious.

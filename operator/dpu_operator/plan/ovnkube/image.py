@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from dpu_operator.model import image_references
 from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
-from dpu_operator.model.fields import list_at, map_at, text_at
+from dpu_operator.model.fields import map_at, text_at
 from dpu_operator.model.image_references import Lookup
 from dpu_operator.model.kinds import DAEMON_SET, Obj
 from dpu_operator.model.objects import Ref
@@ -109,7 +109,7 @@ def lookups_for(infra: InfraCluster) -> Lookups:
     live = infra.live.get(daemon_set_ref(infra.namespace))
     running = ovnkube_image(live) if live is not None and is_ours(live, infra.owner) else ""
     policy = ImagePolicy(
-        configured=tuple(list_at(infra.spec, "allowedImageRepositories")),
+        configured=infra.spec.allowed_image_repositories,
         trusted_images=(running, ovnkube_image(infra.infra_ovnkube.object)),
         mirrors=infra.image_mirrors,
     )
@@ -138,7 +138,7 @@ def choose(
     needed = architectures(members)
     running = _running(infra)
     given = (
-        (text_at(infra.spec, "ovnKubeImage"), "spec", "spec.ovnKubeImage"),
+        (infra.spec.ovnkube_image, "spec", "spec.ovnKubeImage"),
         (infra.images.get("ovnkube") or "", "environment", "the operator's environment"),
     )
     for text, source, where in given:

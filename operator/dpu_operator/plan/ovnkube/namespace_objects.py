@@ -18,7 +18,6 @@ from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import (
     bootstrap_ref,
     bootstrap_secret,
     current_ref,
-    kubeconfig_name,
     startup_files,
     uses_certificates,
 )
@@ -31,7 +30,7 @@ from dpu_operator.plan.ovnkube.service_account import (
     role_binding,
     service_account,
 )
-from dpu_operator.plan.ovnkube.settings import DEFAULT_BRIDGE, DpuSettings, dpu_conf
+from dpu_operator.plan.ovnkube.settings import DpuSettings, dpu_conf
 from dpu_operator.plan.ovnkube.tenant_copies import copy_objects, copy_ref, kept_copies
 from dpu_operator.plan.tenant.node_identity import Identity, IdentityMethod
 from dpu_operator.plan.tenant.node_identity import find as find_identity
@@ -167,7 +166,7 @@ def _unless_changed(infra: InfraCluster, bootstrap: Obj) -> Obj | Problem:
         return bootstrap
     return Problem(
         Reason.TENANT_NOT_READ,
-        f"The DPUs get the kubeconfig in Secret {kubeconfig_name(infra)} when it has been compared with the tenant.",
+        f"The DPUs get the kubeconfig in Secret {infra.spec.dpus_secret} when it has been compared with the tenant.",
         "Wait for the tenant's API server to respond.",
     )
 
@@ -187,7 +186,7 @@ def _settings(
             version=release,
             operator_network=tenant.object(TenantKey.OPERATOR_NETWORK),
             daemonset_annotations=annotations,
-            bridge=text_at(infra.spec, "hostConfig", "bridge") or DEFAULT_BRIDGE,
+            bridge=infra.spec.host_config.bridge,
             node_env=ovnkube_env(
                 tenant.object(TenantKey.DPU_HOST_DAEMON_SET) or tenant.object(TenantKey.NODE_DAEMON_SET)
             ),

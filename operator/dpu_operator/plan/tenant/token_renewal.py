@@ -7,7 +7,6 @@ same lifetime. Only tokens of the two accounts of `tenant-rbac` are renewed. Any
 import datetime as dt
 
 from dpu_operator.model.clusters import Credential, InfraCluster, LinkState, TenantCluster
-from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import SECRET, SERVICE_ACCOUNT
 from dpu_operator.model.objects import ACCOUNTS_NAMESPACE, DPUS_ACCOUNT, OPERATOR_ACCOUNT, Ref
 from dpu_operator.model.planned import Renewal
@@ -39,8 +38,11 @@ def renewals(infra: InfraCluster, tenant: TenantCluster) -> tuple[Renewal, ...]:
     if tenant.link.state is not LinkState.UP:
         return ()
     due: dict[str, Renewal] = {}
-    for field, credential in (("nodeKubeConfigFile", infra.node_credential), ("kubeConfigFile", tenant.credential)):
-        name = text_at(infra.spec, field)
+    credentials = (
+        (infra.spec.node_kube_config_file, infra.node_credential),
+        (infra.spec.kube_config_file, tenant.credential),
+    )
+    for name, credential in credentials:
         moment = due_at(credential)
         secret = infra.live.get(Ref(SECRET, infra.namespace, name))
         if secret and moment and moment <= infra.now and credential.account and credential.lifetime:

@@ -160,7 +160,7 @@ def pods_kubeconfig(name="tenant-kubeconfig", namespace="tenant-1"):
 
 
 def with_kubeconfig(infra):
-    name = infra.spec.get("nodeKubeConfigFile", "tenant-kubeconfig")
+    name = infra.config["spec"].get("nodeKubeConfigFile", "tenant-kubeconfig")
     secret = pods_kubeconfig(name, infra.namespace)
     return dataclasses.replace(infra, live={**infra.live, Ref(SECRET, infra.namespace, name): secret})
 

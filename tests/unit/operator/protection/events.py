@@ -6,10 +6,10 @@ from functools import partial
 
 from dpu_operator.hosts.command_loop import Rollout
 from dpu_operator.hosts.observer import Observer
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.transition import check_all
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.model.fields import annotations_of
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.kinds import DAEMON_SET, DISRUPTION_BUDGET, MACHINE_CONFIG
 from dpu_shared.errors import UserError
 from tests.unit.operator.example_world import TENANT_NAMESPACE
@@ -166,7 +166,7 @@ def hand_over_again(site, machine):
 
 def take_back_by_command(site, *machines):
     async def run():
-        settings = HostsSettings.from_spec({"hosts": {"maxUnavailable": site.limit}})
+        settings = HostsSettings.parse({"maxUnavailable": site.limit})
         names = [each.host for each in machines]
         async with contextlib.aclosing(Observer(site.tenant, None, namespace=TENANT_NAMESPACE)) as clusters:
             with contextlib.suppress(UserError):  # the API server is down

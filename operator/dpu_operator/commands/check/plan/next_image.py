@@ -11,7 +11,6 @@ from dpu_operator.model.image_references import Lookup, LookupNeeded
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref, lookups_for
 from dpu_operator.plan.ovnkube.image_lookups import own_release_image, pending
 from dpu_operator.plan.ovnkube.image_search import COMPONENT, architectures, ovnkube_image, payload_architectures
@@ -130,7 +129,7 @@ def _upgraded(tenant: TenantCluster, release: str, image: str) -> TenantCluster:
 
 def _override(infra: InfraCluster) -> tuple[str, str] | None:
     """Return the image that an administrator has set for the DPUs, and the name of that setting."""
-    if image := text_at(infra.spec, "ovnKubeImage"):
+    if image := infra.spec.ovnkube_image:
         return image, "spec.ovnKubeImage"
     if image := infra.images.get("ovnkube", ""):
         return image, "RELATED_IMAGE_OVNKUBE of the operator"
@@ -187,6 +186,6 @@ def _local_failure(lookup: Lookup | None) -> str:
 
 def _impact(infra: InfraCluster) -> str:
     """Return a clause that describes how an upgrade of infra affects the hosts."""
-    if MaintenanceSettings.from_spec(infra.spec).drain_hosts:
+    if infra.spec.maintenance.drain_hosts:
         return "each DPU then reboots after its host has been drained"
     return "each DPU then reboots, and its host has no network meanwhile"

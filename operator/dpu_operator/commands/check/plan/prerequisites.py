@@ -33,7 +33,6 @@ from dpu_operator.plan.delivery import agent_daemonset, pool_state
 from dpu_operator.plan.delivery.conflict import conflict_problem
 from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
 from dpu_operator.plan.health.mapping import as_fact
-from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.nodes import spare_nodes
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
@@ -96,7 +95,7 @@ def dpu_mapping(infra: InfraCluster, tenant: TenantCluster, members: Evaluated[O
         env_overrides=infra.env_overrides,
         bound=bindings(infra),
         current=current,
-        by_operator="hosts" in infra.spec,
+        by_operator=infra.spec.has_hosts,
     )
 
 
@@ -146,7 +145,7 @@ def dpu_access(infra: InfraCluster, tenant: TenantCluster) -> CheckLine:
 
 def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[CheckLine]:
     """Check the permissions to drain hosts and to recreate pods, if the resource enables either."""
-    settings = MaintenanceSettings.from_spec(infra.spec)
+    settings = infra.spec.maintenance
     if not (settings.drain_hosts or settings.recreate_pods):
         return []
     if permissions.missing is None:
@@ -173,7 +172,7 @@ def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[Chec
 
 def taint_lines(infra: InfraCluster, permission: TaintPermission) -> list[CheckLine]:
     """Check the permission to taint hosts, if the resource enables that."""
-    if not MaintenanceSettings.from_spec(infra.spec).taint_hosts:
+    if not infra.spec.maintenance.taint_hosts:
         return []
     if permission.refusal:
         return [tenant_line("taints", CheckResult.MISSING, host_taints_applied.describe_refusal(permission.refusal))]
@@ -226,7 +225,7 @@ def _pool(infra: InfraCluster) -> tuple[CheckResult, str]:
     pool = infra.pool.object
     if problem is not None or pool is None:
         return (_state(problem), problem.message) if problem else (CheckResult.UNKNOWN, "The pool was not read.")
-    name = f"MachineConfigPool {infra.spec['poolName']}"
+    name = f"MachineConfigPool {infra.spec.pool_name}"
     if stuck := not_rendered(pool) or not_built(pool):
         return CheckResult.MISSING, stuck.message
     if left_out := pool_state.left_out(infra, pool):

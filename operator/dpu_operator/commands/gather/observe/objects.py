@@ -52,6 +52,7 @@ from dpu_operator.model.kinds import (
     Obj,
 )
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, REQUIRED
 
 AT_ONCE = 16
@@ -150,7 +151,7 @@ async def collect_infra(cluster: Cluster, *, configs: Sequence[Obj], operator: s
         *(reader.list(NAMESPACE, name=space) for space in (operator, *spaces)),
         *(reader.lists(_OF_NAMESPACE, space) for space in spaces),
     )
-    pools = {text_at(config, "spec", "poolName") for config in configs}
+    pools = {ResourceSpec.of(config).pool_name for config in configs}
     named: set[str] = set()
     for pool in reader.found.of(MACHINE_CONFIG_POOL):
         if name_of(pool) in pools:

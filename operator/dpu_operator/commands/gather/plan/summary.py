@@ -6,6 +6,7 @@ from typing import Any
 from dpu_operator.model.clusters import own_conditions
 from dpu_operator.model.fields import full_name, map_at, text_at
 from dpu_operator.model.kinds import Obj
+from dpu_operator.model.spec import ResourceSpec
 
 EVENTS = 2000
 """The most Events in the summary. The gathered directories contain all of them."""
@@ -15,7 +16,7 @@ def tenant(config: Obj) -> dict[str, Any]:
     """Summarize a tenant from its OVNKubeConfig."""
     return {
         "name": full_name(config),
-        "pool": text_at(config, "spec", "poolName"),
+        "pool": ResourceSpec.of(config).pool_name,
         "release": text_at(config, "status", "tenantVersion"),
         "conditions": [
             {

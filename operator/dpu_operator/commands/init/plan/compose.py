@@ -6,11 +6,12 @@ from dataclasses import dataclass, field
 from dpu_operator.commands.init.plan import nodes, obstacles, pods
 from dpu_operator.commands.init.plan.model import InfraSite, InitRequest
 from dpu_operator.hosts.plan.changes import changes
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.model.fields import full_name, labels_of, name_of
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.objects import DPU_LABEL, DPU_TAINT, ref_of
 from dpu_operator.model.prose import counted, listed
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.conditions.drain_gate_ready import never_drained
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes import spare_nodes
@@ -120,7 +121,7 @@ def _warnings(request: InitRequest, site: InfraSite, dpus: list[Obj]) -> Iterato
             f"Unless their controllers avoid the label {DPU_LABEL}, `dpu-operator check` reports these pods."
         )
     if request.in_file:
-        yield from _unselected_hosts(request, HostsSettings.from_spec(request.in_file["spec"]))
+        yield from _unselected_hosts(request, ResourceSpec.of(request.in_file).hosts)
     elif never_drained(dpus):
         yield (
             "drainHosts stays off, because a cluster with one control plane node reboots its DPUs without a drain. "

@@ -11,7 +11,7 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.prose import listed
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.delivery.conflict import pool_name
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.delivery.ignition import ROLE_LABEL
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS, role_label, selects
 
@@ -46,7 +46,7 @@ def _resource(request: InitRequest, site: InfraSite) -> Iterator[str]:
 
 
 def _place(config: Obj) -> tuple[str, str]:
-    return text_at(config, "metadata", "namespace"), pool_name(config)
+    return text_at(config, "metadata", "namespace"), ResourceSpec.of(config).pool_name
 
 
 def _pool(request: InitRequest, site: InfraSite) -> Iterator[str]:
@@ -109,7 +109,8 @@ def _unknown_node(dpu: str, request: InitRequest, site: InfraSite) -> str:
 def _other_pools(node: Obj, request: InitRequest, site: InfraSite) -> Iterator[str]:
     labels = _labels_afterwards(node, request)
     if site.pools is None:
-        names = [name for name in map(pool_name, site.configs) if role_label(name) in labels]
+        pools = (ResourceSpec.of(config).pool_name for config in site.configs)
+        names = [name for name in pools if role_label(name) in labels]
     else:
         names = [name for name, pool in site.pools.items() if selects(map_at(pool, "spec", "nodeSelector"), labels)]
     return (name for name in names if name not in (*BUILT_IN_POOLS, request.pool))

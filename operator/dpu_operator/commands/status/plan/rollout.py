@@ -6,7 +6,6 @@ Only a failure changes the state of a health record. A host that has not started
 from collections.abc import Sequence
 
 from dpu_operator.hosts.plan.schedule import Direction
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.hosts.plan.status_report import MOVING
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import dig, list_at, name_of, text_at
@@ -30,8 +29,8 @@ class RolloutFacts:
     """The hosts of one resource's `spec.hosts`."""
 
     def __init__(self, infra: InfraCluster, tenant: TenantCluster, records: Sequence[Health]) -> None:
-        self._is_used = "hosts" in infra.spec
-        self._settings = HostsSettings.from_spec(infra.spec)
+        self._is_used = infra.spec.has_hosts
+        self._settings = infra.spec.hosts
         self._nodes = {name_of(node): node for node in tenant.nodes}
         self._with_dpu = [record.host for record in records if record.dpu and record.host in self._nodes]
         # Failures come last, and replace their entries in `pending`, which have no reason in earlier releases.

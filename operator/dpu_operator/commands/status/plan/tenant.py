@@ -79,7 +79,7 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
         env_overrides=infra.env_overrides,
         bound=bindings(infra),
         current=current,
-        by_operator="hosts" in infra.spec,
+        by_operator=infra.spec.has_hosts,
     )
     waits = Hosts(tenant, mapping, infra.now).excuse(_waits(infra, tenant, mapping))
     conditions = [Condition.from_status(each) for each in infra.conditions]

@@ -33,6 +33,7 @@ from dpu_operator.model.health import Fact, State
 from dpu_operator.model.planned import Condition
 from dpu_operator.model.prose import counted
 from dpu_operator.model.reasons import Reason, known_reason
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.conditions import summary
 
 _INTERRUPTIONS = (Reason.NO_OPERATOR, Reason.UNREACHABLE, Reason.WRITE_FAILED)
@@ -97,7 +98,7 @@ def _verdict(outcome: Outcome, messages: Iterable[str]) -> TenantVerdict:
 
 def _is_current(tenant: TenantStatus) -> bool:
     config = tenant.config
-    if "hosts" in config["spec"] and condition(config, status_report.TYPE) is None:
+    if ResourceSpec.of(config).has_hosts and condition(config, status_report.TYPE) is None:
         return False
     return bool(dig(config, "status", "observedGeneration") == dig(config, "metadata", "generation"))
 

@@ -12,7 +12,6 @@ from dpu_operator.hosts.plan.checks.result import POOL_CHECK, Finding, check, fa
 from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
 from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
-from dpu_operator.hosts.plan.settings import HostsSettings
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.fields import full_name
 from dpu_operator.model.kinds import SRIOV_NODE_STATE
@@ -43,7 +42,7 @@ def before_hand_over(
         basics += [CheckLine("preparation", CheckResult.WARNING, message) for message in updates]
     if host.has_left_own_network and is_in_transition(host.node):
         basics = _as_warnings(basics)
-    if dpu and name in HostsSettings.from_spec(dpu.infra.spec).take_back:
+    if dpu and name in dpu.infra.spec.hosts.take_back:
         listed = f"spec.hosts.takeBack of {dpu.infra.owner} lists {name}, so the operator would take it back."
         basics += check("selection", [failed(f"{listed} Remove it there first.")], "")
     if dpu is None or port is None:

@@ -9,7 +9,7 @@ import yaml
 from dpu_operator import plan as planning
 from dpu_operator.commands.files.resource_file import LIMIT, load_config
 from dpu_operator.commands.render import folder
-from dpu_operator.hosts.plan.settings import HostsSettings
+from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_shared.host_config import HostConfig
 from tests.unit.operator.commands.render.test_folder import CONFIG, CRD, MINIMAL, file, refusal
 from tests.unit.operator.example_world import EXAMPLES, NOW, TREE, World
@@ -204,4 +204,4 @@ def test_allowed_repositories_are_read(tmp_path):
 
 def test_hosts_defaults_match_the_crd():
     fields = crd_spec()["properties"]["hosts"]
-    assert HostsSettings.from_spec({"hosts": schema_defaults(fields)}) == HostsSettings()
+    assert HostsSettings.parse(schema_defaults(fields)) == HostsSettings()

@@ -41,7 +41,7 @@ def mark(world, progress=None, *, labels=None, spec=None, by=None, **more):
 
 def planned(world, hosts):
     infra, side = world.observe()
-    infra = dataclasses.replace(infra, now=NOW, config=infra.config | {"spec": infra.spec | {"hosts": hosts}})
+    infra = dataclasses.replace(infra, now=NOW, config=infra.config | {"spec": infra.config["spec"] | {"hosts": hosts}})
     return StatusBuilder(diff_spec(infra, side.tenant))
 
 

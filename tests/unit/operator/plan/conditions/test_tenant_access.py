@@ -36,7 +36,7 @@ REFUSED = TenantLink(LinkState.REFUSED, "", since=NOW, server=SERVER)
 def valid(credential=GOOD, link=UP, node=None):
     infra = healthy_infra()
     if node is not None:
-        spec = {**infra.spec, "nodeKubeConfigFile": "node-kubeconfig"}
+        spec = {**infra.config["spec"], "nodeKubeConfigFile": "node-kubeconfig"}
         infra = dataclasses.replace(infra, config={**infra.config, "spec": spec}, node_credential=node)
     return tenant_credentials_valid.condition(
         infra, dataclasses.replace(UNSEEN_TENANT, credential=credential, link=link)
@@ -160,7 +160,7 @@ def test_credential_condition_for_each_state(case):
 
 def test_kubeconfig_named_twice_is_evaluated_once():
     infra = healthy_infra()
-    spec = {**infra.spec, "nodeKubeConfigFile": infra.spec["kubeConfigFile"]}
+    spec = {**infra.config["spec"], "nodeKubeConfigFile": infra.config["spec"]["kubeConfigFile"]}
     same = dataclasses.replace(infra, config={**infra.config, "spec": spec})
     assert (
         tenant_credentials_valid.condition(same, dataclasses.replace(UNSEEN_TENANT, credential=GOOD, link=UP)).status
@@ -264,7 +264,7 @@ def with_permissions(permissions, method=IdentityMethod.KUBECONFIG, *, own=True,
     """Return the condition for an otherwise valid credential. With `own`, the pods have a separate kubeconfig."""
     infra = dataclasses.replace(healthy_infra(), dpu_permissions=permissions, node_credential=GOOD)
     if own:
-        spec = {**infra.spec, "nodeKubeConfigFile": "node-kubeconfig"}
+        spec = {**infra.config["spec"], "nodeKubeConfigFile": "node-kubeconfig"}
         infra = dataclasses.replace(infra, config={**infra.config, "spec": spec})
     return tenant_credentials_valid.condition(
         infra,

@@ -57,7 +57,7 @@ def test_pool_of_another_resource_is_reported():
     healthy_infra = infra()
     other = {
         "metadata": {"name": "a", "namespace": "b", "creationTimestamp": "2020-01-01T00:00:00Z"},
-        "spec": healthy_infra.spec,
+        "spec": healthy_infra.config["spec"],
         "status": healthy_infra.config["status"],
     }
     found = lines(dataclasses.replace(healthy_infra, others=(other,), live={}))["pool"]
@@ -109,7 +109,7 @@ def test_pool_and_pull_secret_are_only_for_openshift():
     assert "hostConfiguration=DaemonSet" in found["pool"].message
     without_dpus = lines(dataclasses.replace(plain, nodes=()))["DPUs"]
     assert "kubectl label node <DPU> node-role.kubernetes.io/dpu=" in without_dpus.message
-    wrong = {**plain.config, "spec": {**plain.spec, "poolName": "control-plane"}}
+    wrong = {**plain.config, "spec": {**plain.config["spec"], "poolName": "control-plane"}}
     assert lines(dataclasses.replace(plain, config=wrong))["pool"].result is CheckResult.MISSING
 
 
@@ -148,7 +148,7 @@ def test_missing_operator_part_has_a_remedy(name, installed, expected):
 def test_drain_permissions_are_checked_only_if_enabled():
     world = infra()
     assert prerequisites.drain_lines(world, DrainPermissions(("evict pods",))) == []
-    config = {**world.config, "spec": {**world.spec, "maintenance": {"drainHosts": "Enabled"}}}
+    config = {**world.config, "spec": {**world.config["spec"], "maintenance": {"drainHosts": "Enabled"}}}
     wanted = dataclasses.replace(world, config=config)
     for permissions, state, expected in (
         (DrainPermissions(), CheckResult.UNKNOWN, "can't be checked"),
@@ -162,7 +162,7 @@ def test_drain_permissions_are_checked_only_if_enabled():
 def test_taint_permission_is_checked_only_if_enabled():
     world, refused = infra(), TaintPermission("nodes is forbidden")
     assert prerequisites.taint_lines(world, refused) == []
-    config = {**world.config, "spec": {**world.spec, "maintenance": {"taintHosts": "Enabled"}}}
+    config = {**world.config, "spec": {**world.config["spec"], "maintenance": {"taintHosts": "Enabled"}}}
     wanted = dataclasses.replace(world, config=config)
     (missing,), (granted,) = (prerequisites.taint_lines(wanted, each) for each in (refused, TaintPermission()))
     assert (missing.result, granted.result) == (CheckResult.MISSING, CheckResult.OK)

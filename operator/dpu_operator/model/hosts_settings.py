@@ -7,8 +7,7 @@ from typing import Self
 
 from dpu_operator.model.fields import labels_of, list_at, map_at, name_of
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.selectors import is_label, matches
-from dpu_operator.plan.nodes.host_label import CPU_LABELS
+from dpu_operator.model.selectors import CPU_LABELS, is_label, matches
 
 _RESERVED_LABELS = (
     "pod-security.kubernetes.io/",
@@ -37,22 +36,25 @@ class HostsSettings:
     attempt: int = 1
 
     @classmethod
-    def from_spec(cls, spec: Obj) -> Self:
-        """Read the spec of a valid OVNKubeConfig."""
-        hosts = map_at(spec, "hosts")
+    def parse(cls, hosts: Obj) -> Self:
         default = cls()
         return cls(
             names=frozenset(hosts.get("names") or ()),
             selector=hosts.get("selector") or None,
             take_back=frozenset(hosts.get("takeBack") or ()),
             max_unavailable=hosts.get("maxUnavailable") or default.max_unavailable,
-            verify=hosts.get("verification") != "Disabled" if "hosts" in spec else None,
+            verify=hosts.get("verification") != "Disabled",
             verification_labels=map_at(hosts, "verificationLabels"),
             allow_stranded=frozenset(hosts.get("allowStranded") or ()),
             timeout=hosts.get("timeoutSeconds") or default.timeout,
             paused=bool(hosts.get("paused")),
             attempt=hosts.get("attempt") or default.attempt,
         )
+
+    @property
+    def named(self) -> frozenset[str]:
+        """The hosts that are listed by name, for either direction."""
+        return self.names | self.take_back
 
     @cached_property
     def problem(self) -> str:
