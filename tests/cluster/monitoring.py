@@ -3,7 +3,7 @@
 import copy
 import time
 
-from tests.unit.test_monitoring import RULES
+from tests.unit.metric_catalog import RULES
 from tools.lab import operator_run
 from tools.programs.prometheus import scraping
 from tools.programs.waiting import eventually

@@ -2,70 +2,26 @@
 
 import base64
 import contextlib
-import functools
 import itertools
 import json
 
 import pytest
 import yaml
 
-from dpu_operator import cli
 from dpu_operator.kube.client import Cluster, Unreachable
-from dpu_operator.plan.tenant.dpu_role import SHUT_OUT, WITHDRAWN
 from tests.cluster import health
+from tests.cluster.added_tenant import ROLE, SPACE, add_tenant, added, bare, map_dpu, rejoin, status_of
 from tests.cluster.spaces import is_observed
-from tools.lab.cluster.client import ApiError, Client
+from tools.lab.cluster.client import Client
 from tools.lab.cluster.kubeconfig import Access
-from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS
-from tools.lab.stage import CONFIG, PODS_SECRET, SECRET, config
+from tools.lab.stage import CONFIG, PODS_SECRET, SECRET
 from tools.lab.tenant.credentials import HOSTS, VERSION
 from tools.lab.tenant.credentials import NAMESPACE as ACCOUNTS
 from tools.lab.tenant.tenant import NAMESPACE as OVN
 from tools.programs.ports import free_port
 
-SPACE = "tenant-added"
-ROLE = ("rbac.authorization.k8s.io/v1/ClusterRole", "dpu-ovnkube")
-
-
-@pytest.fixture
-def bare(idle):
-    """A running operator, and a tenant without accounts."""
-    idle.lab.credentials.remove()
-    idle.process.start()
-    yield idle
-    idle.lab.infra.admin.delete(CONFIG, "cluster", SPACE)
-    idle.wait(lambda: idle.lab.infra.admin.find(CONFIG, "cluster", SPACE) is None, "the resource to be deleted")
-    idle.lab.infra.admin.delete("v1/Namespace", SPACE)
-    idle.lab.credentials.install()
-    idle.lab.tenant.admin.patch(*ROLE, {"metadata": {"annotations": {SHUT_OUT: None, WITHDRAWN: None}}})
-    idle.kubeconfigs()
-
-
-@pytest.fixture
-def add_tenant(bare, tmp_path, capsys):
-    """Return a function that runs the command, and returns its exit code, standard output and standard error."""
-
-    def run(*options, kubeconfig=bare.lab.tenant.admin_kubeconfig, **spec):
-        file = tmp_path / "config.yaml"
-        file.write_text(yaml.safe_dump(config(SPACE, **spec)))
-        kubeconfigs = ("--kubeconfig", str(kubeconfig), "--infra", str(bare.lab.infra.admin_kubeconfig))
-        code = cli.main(["add-tenant", "-f", str(file), *kubeconfigs, "--yes", *options])
-        out, err = capsys.readouterr()
-        assert "eyJ" not in out + err, "a token was printed"
-        return code, out, err
-
-    return run
-
-
-@pytest.fixture
-def added(bare, add_tenant, request):
-    """The stage, with the tenant added and ovnkube-node on every DPU. A parameter has the command's options."""
-    bare.wait(lambda: add_tenant(*getattr(request, "param", ()))[0] == 0, "the operator to be active")
-    bare.wait_condition("NodesMapped", "True", namespace=SPACE)
-    pods = functools.partial(bare.lab.infra.admin.list, "v1/Pod", SPACE)
-    bare.wait(lambda: {pod["spec"].get("nodeName") for pod in pods()} == set(DPUS), "the DPUs' pods")
-    return bare
+__all__ = ["add_tenant", "added", "bare"]
 
 
 def stored(stage):
@@ -77,24 +33,10 @@ def tokens(stage):
     return [each["users"][0]["user"]["token"] for each in stored(stage)]
 
 
-def status_of(access, path):
-    """Return the HTTP status of a GET request."""
-    with contextlib.closing(Client(access)) as client:
-        try:
-            client.request("GET", path)
-        except ApiError as error:
-            return error.status
-    return 200
-
-
 def admitted(stage):
     return [
         name.removeprefix("system:node:") for name in stage.lab.tenant.admin.get(*ROLE)["rules"][0]["resourceNames"]
     ]
-
-
-def map_dpu(stage, dpu, host):
-    stage.lab.infra.admin.patch("v1/Node", dpu, {"metadata": {"annotations": {"dpu.openshift.io/tenant-node": host}}})
 
 
 def test_tenant_is_added_and_renewed(bare, add_tenant, monkeypatch):
@@ -211,14 +153,6 @@ def test_other_cluster_is_used_only_after_it_is_accepted(added, add_tenant):
     code, out, _ = add_tenant("--rebuilt")
     assert (code, f"in place of {old}, whose hosts lose their network: {HOSTS[0]}, " in out) == (0, True)
     added.wait(lambda: added.resource(SPACE)["status"]["tenantID"] == new and is_copied(), "the new tenant")
-
-
-def rejoin(stage, node):
-    """Let a new card with the name and address of the third DPU join."""
-    admin, addresses = stage.lab.infra.admin, {each["type"]: each["address"] for each in node["status"]["addresses"]}
-    simulated_nodes.add_nodes(admin, [simulated_nodes.dpu_node(DPUS[2], addresses["InternalIP"])])
-    simulated_nodes.wait_nodes_ready(admin, DPUS)
-    map_dpu(stage, DPUS[2], HOSTS[2])
 
 
 def mounted_token(stage):

@@ -16,7 +16,7 @@ from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import HASH_ANNOTATION
 from tests.cluster import health
-from tests.cluster.test_conditions import report
+from tests.cluster.agent_reports import report
 from tools.lab.cluster.client import kind_of, name_of, namespace_of
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.lab import DPUS, POOL, Lab

@@ -8,11 +8,11 @@ import time
 
 import pytest
 
-from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from tests.cluster import health
+from tests.cluster.agent_reports import report
 from tools.lab.cluster.client import name_of
-from tools.lab.kubelets import faults, simulated_nodes
+from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import OPERATOR
@@ -351,19 +351,6 @@ def test_version_aligned_requires_matching_image(stage):
     infra = {"metadata": {"annotations": {RELEASE: "4.21.0"}}}
     stage.lab.infra.admin.patch(DAEMON_SET, "ovnkube-node", infra, "openshift-ovn-kubernetes")
     assert "4.21.0" in stage.wait_condition("VersionAligned", "True")["message"]
-
-
-def report(stage, node, state=State.READY, message="", **changes):
-    """Write the report that a DPU's agent would write on its Node."""
-    item = stage.lab.infra.admin.get("v1/Node", node)
-    facts = {
-        "config_hash": HostConfig.from_spec(stage.resource()["spec"]["hostConfig"]).config_hash(),
-        "boot_id": item["status"]["nodeInfo"]["bootID"],
-        "time": dt.datetime.now(dt.UTC),
-        "version": simulated_nodes.SIMULATED_AGENT,
-    }
-    node_report = NodeReport(state, message, **(facts | changes))
-    stage.lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": node_report.to_annotations()}})
 
 
 @pytest.mark.parametrize(

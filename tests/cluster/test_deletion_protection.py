@@ -7,7 +7,7 @@ import pytest
 from dpu_operator import cli
 from dpu_operator.plan.conditions.removing import LEFT_ON_DPUS
 from tests.cluster import health
-from tests.cluster.test_spec_hosts import FIRST, SECOND, site
+from tests.cluster.spec_hosts_site import FIRST, SECOND, site
 from tools import yamlfiles
 from tools.lab.cluster.client import kind_of, name_of
 from tools.lab.operator_run import namespace

@@ -11,12 +11,11 @@ import pytest
 from dpu_agent.report.certificate_relay import FOLDERS
 from dpu_operator.plan.tenant.dpu_role import SHUT_OUT
 from dpu_shared import node_certificate, node_report
+from tests.cluster.added_tenant import ROLE, SPACE, add_tenant, added, bare, map_dpu, rejoin, status_of
+from tests.cluster.dry_run_writes import create, denial, node
 from tests.cluster.reporter import reporting
-from tests.cluster.test_add_tenant import ROLE, SPACE, add_tenant, added, bare, map_dpu, rejoin, status_of
-from tests.cluster.test_hosts_consent import create, denial, node
-from tests.cluster.test_tenant_permissions import CSR, GROUP, request
-from tests.unit.operator.plan.ovnkube.test_script_identity import IdentityBox
-from tests.unit.operator.plan.ovnkube.test_scripts import stop
+from tests.cluster.signing_requests import CSR, GROUP, request
+from tests.unit.operator.plan.ovnkube.script_box import IdentityBox, stop
 from tests.unit.operator.plan.plan_inputs import example_tenant
 from tests.unit.operator.plan.tenant.identities import decoded
 from tools.lab.cluster.client import Client, annotations_of

@@ -20,8 +20,8 @@ from dpu_operator import cli
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, UNSERVED_TAINT
 from tests.cluster import health, monitoring
-from tests.cluster.test_conditions import report
-from tests.cluster.test_root_cause import dpus_revoked
+from tests.cluster.agent_reports import report
+from tests.cluster.tokens import dpus_revoked
 from tests.unit.agent import example_machines
 from tests.unit.card_telemetry import card
 from tools.lab.cluster import audit, mco_rules

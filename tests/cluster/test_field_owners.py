@@ -8,9 +8,9 @@ import yaml
 
 from dpu_operator import cli
 from dpu_operator.plan import field_owners
+from tests.cluster.added_tenant import SPACE, add_tenant, bare  # noqa: F401 - fixtures
 from tests.cluster.printed_files import follow_comments
-from tests.cluster.test_add_tenant import SPACE, add_tenant, bare  # noqa: F401 - fixtures
-from tests.cluster.test_spec_hosts import GIT
+from tests.cluster.spec_hosts_site import GIT
 from tools import yamlfiles
 from tools.lab.cluster.client import kind_of, name_of, namespace_of
 from tools.lab.hosts import sriov_operator, workers

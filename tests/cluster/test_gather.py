@@ -11,7 +11,7 @@ import pytest
 
 from dpu_operator import cli
 from tests.cluster import health
-from tests.cluster.test_conditions import report
+from tests.cluster.agent_reports import report
 from tests.unit.operator.commands.gather import planted
 from tools.lab.cluster import mco_rules
 from tools.lab.cluster.client import name_of

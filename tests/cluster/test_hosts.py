@@ -4,45 +4,21 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-import yaml
-
 from dpu_operator import cli
-from dpu_shared.node_report import HOST_DRAINED, State
+from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
-from tests.cluster.test_conditions import report
+from tests.cluster.agent_reports import report
+from tests.cluster.hosts_command import apply_change_when_permitted, hosts, tenant
 from tools.lab.cluster import mco
 from tools.lab.hosts.workers import CHASSIS_ID, NETWORK_LABEL, POOL_LABEL, system_id
 from tools.lab.lab import DPUS
 from tools.lab.stage import config
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs import binaries
-from tools.programs.waiting import eventually
+
+__all__ = ["hosts", "tenant"]
 
 START = "Cordon and taint"
-
-
-@pytest.fixture
-def tenant(idle):
-    """An admin client for the tenant, whose hosts are ordinary workers."""
-    idle.lab.start_hosts()
-    yield idle.lab.tenant.admin
-    idle.lab.stop_hosts()
-
-
-@pytest.fixture
-def hosts(idle, tenant, tmp_path, capsys):
-    """Runs the command with both clusters' admin kubeconfigs."""
-    (tmp_path / "config.yaml").write_text(yaml.safe_dump(config()))
-    infra, own = idle.lab.infra.admin_kubeconfig, idle.lab.tenant.admin_kubeconfig
-
-    def run(verb, *options):
-        files = ("-f", str(tmp_path / "config.yaml"), f"--tenant-kubeconfig={own}", f"--infra-kubeconfig={infra}")
-        code = cli.main(["hosts", verb, *files, *options, *([] if verb == "list" else ["--yes"])])
-        out, err = capsys.readouterr()
-        return code, out + err if code else out
-
-    return run
 
 
 def writes(stage):
@@ -81,18 +57,6 @@ def test_printed_manifests_match_prepare(idle, hosts, tenant):
     assert done.returncode == 0, done.stderr
     assert "objects up to date" in hosts("prepare")[1]
     assert "network.operator.openshift.io/dpu-host" not in tenant.get("v1/Node", HOSTS[0])["metadata"]["labels"]
-
-
-def apply_change_when_permitted(stage, dpu, host, **reported):
-    """Act as the agent after its first installation."""
-
-    def is_permitted():
-        node = stage.lab.infra.admin.get("v1/Node", dpu)
-        return node["metadata"]["annotations"].get(HOST_DRAINED) == node["status"]["nodeInfo"]["bootID"]
-
-    eventually(is_permitted, "the operator to report that the host is drained", timeout=180)
-    assert stage.lab.tenant.admin.get("v1/Node", host)["spec"]["unschedulable"]
-    report(stage, dpu, **reported)
 
 
 def assert_gather_saves_the_hosts_objects(lab, folder):

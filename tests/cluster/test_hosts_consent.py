@@ -8,15 +8,15 @@ from dpu_operator.commands.tenant_rbac.identity_policy import SHUT_OUT
 from dpu_operator.hosts.plan.impersonation import impersonation_rules
 from dpu_operator.hosts.plan.steps import NO_SCALE_DOWN
 from dpu_operator.hosts.verify import probe_objects
-from tests.cluster.test_spec_hosts import GIT
+from tests.cluster.dry_run_writes import NODE, ROLE, create, denial, node
+from tests.cluster.spec_hosts_site import GIT
 from tools import yamlfiles
-from tools.lab.cluster.client import ApiError, Client, kind_of, name_of, namespace_of
+from tools.lab.cluster.client import Client, kind_of, name_of, namespace_of
 from tools.lab.hosts import workers
 from tools.lab.stage import CONFIG, config
 from tools.lab.tenant.credentials import HOSTS, PODS
 from tools.programs.waiting import eventually
 
-NODE, ROLE = "v1/Node", "rbac.authorization.k8s.io/v1/ClusterRole"
 MCO, MASTER = "machineconfiguration.openshift.io/", "consent-master"
 PROBES = "dpu-verify-consent"
 
@@ -45,29 +45,8 @@ def account(running_lab):
     workers.remove(admin)
 
 
-def denial(client, write):
-    """Send a request as a dry run, and return why it was rejected."""
-    method, kind, name, namespace, body = write
-    path = f"{client.resource(kind).path(namespace, name)}?dryRun=All&fieldValidation=Strict"
-    content = {"content_type": "application/merge-patch+json"} if method == "PATCH" else {}
-    try:
-        client.request(method, path, body, **content)
-    except ApiError as error:
-        return error.message
-    return ""
-
-
-def node(name=HOSTS[0], spec=None, **metadata):
-    return "PATCH", NODE, name, None, {"metadata": metadata, "spec": spec or {}}
-
-
 def role(rules, **more):
     return "PATCH", ROLE, PODS, None, {"rules": rules, **more}
-
-
-def create(api_version, kind, namespace, name="x", **content):
-    body = {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **content}
-    return "POST", f"{api_version}/{kind}", None, namespace, body
 
 
 def probes_namespace(name="dpu-verify-1", labels=None):

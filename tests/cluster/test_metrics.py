@@ -10,7 +10,7 @@ import pytest
 from dpu_shared.node_report import NodeReport, State
 from tests.cluster import monitoring
 from tests.unit.card_telemetry import FUNCTION, RUNNING, UPDATE, card
-from tests.unit.operator.report.test_metrics import scraped
+from tests.unit.operator.report.scraped_metrics import scraped
 from tools.lab.lab import DPUS
 from tools.lab.stage import PODS_SECRET, SECRET
 from tools.programs.promtool import promtool

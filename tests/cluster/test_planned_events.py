@@ -12,10 +12,10 @@ import pytest
 from dpu_operator import cli
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
-from tests.cluster import health, monitoring, test_maintenance, test_upgrade
-from tests.cluster.test_conditions import report
-from tests.cluster.test_hosts import apply_change_when_permitted, hosts, tenant
-from tests.cluster.test_maintenance import drains
+from tests.cluster import health, host_drains, infra_release, monitoring
+from tests.cluster.agent_reports import report
+from tests.cluster.host_drains import drains
+from tests.cluster.hosts_command import apply_change_when_permitted, hosts, tenant
 from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG, config
@@ -33,7 +33,7 @@ FAILURE = re.compile(r"(?im)\berror|\bfail|exited|^broken|cause:|RebootRequired|
 @pytest.fixture
 def tenant_with_controllers(running_lab):
     """As in `test_maintenance.py`, but for one test, because the hand-over brings its own controllers."""
-    with test_maintenance.controllers_in(running_lab.tenant):
+    with host_drains.controllers_in(running_lab.tenant):
         yield
 
 
@@ -69,7 +69,7 @@ def reboot(stage, evaluated):
         for admin, node in nodes:
             faults.set_node_ready(admin, node, ready=True)
     evaluated()
-    test_maintenance.dpu_returns(stage, DPU)
+    host_drains.dpu_returns(stage, DPU)
 
 
 def test_reboot_is_silent(drains, tmp_path):
@@ -79,9 +79,9 @@ def test_reboot_is_silent(drains, tmp_path):
 
 
 def test_drain_is_silent(drains, tmp_path):
-    test_maintenance.run_pod(drains, HOST)
+    host_drains.run_pod(drains, HOST)
     with no_alerts(drains, tmp_path) as evaluated:
-        draining = test_maintenance.drain(drains, DPU)
+        draining = host_drains.drain(drains, DPU)
         output, _ = draining.communicate(timeout=60)
         assert draining.returncode == 0, output.decode()
         reboot(drains, evaluated)
@@ -89,7 +89,7 @@ def test_drain_is_silent(drains, tmp_path):
 
 
 def test_rollouts_of_the_pool_and_of_ovnkube_are_silent(stage, tmp_path):
-    admin, image = stage.lab.infra.admin, test_upgrade.infra_image("4.20.9")
+    admin, image = stage.lab.infra.admin, infra_release.infra_image("4.20.9")
     for dpu in DPUS:
         report(stage, dpu)
     with no_alerts(stage, tmp_path) as evaluated:
@@ -101,10 +101,10 @@ def test_rollouts_of_the_pool_and_of_ovnkube_are_silent(stage, tmp_path):
         stage.wait_condition("MachineConfigApplied", "True")
         faults.hold(admin, "tenant-1", "ovnkube-node")
         admin.patch(CONFIG, "cluster", {"spec": {"ovnKubeImage": image}}, "tenant-1")
-        stage.wait(lambda: image in test_upgrade.images(stage).values(), "the first DPU to be updated")
+        stage.wait(lambda: image in infra_release.images(stage).values(), "the first DPU to be updated")
         evaluated()
         faults.release(admin, "tenant-1", "ovnkube-node")
-        stage.wait(lambda: test_upgrade.images(stage) == dict.fromkeys(DPUS, image), "all DPUs to be updated", 60)
+        stage.wait(lambda: infra_release.images(stage) == dict.fromkeys(DPUS, image), "all DPUs to be updated", 60)
         stage.wait_condition("OvnKubeReady", "True")
 
 

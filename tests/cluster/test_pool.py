@@ -6,7 +6,7 @@ from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.plan.delivery.machineconfig import AGENT_IMAGE_FILE
 from dpu_shared import host_config
 from tests.cluster import health
-from tests.cluster.test_conditions import report
+from tests.cluster.agent_reports import report
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import annotations_of
 from tools.lab.lab import DPUS, POOL

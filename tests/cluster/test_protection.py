@@ -8,8 +8,8 @@ import pytest
 from dpu_operator.model.objects import UNSERVED_TAINT
 from dpu_shared.node_report import State
 from tests.cluster import health
-from tests.cluster.test_conditions import report
-from tests.cluster.test_upgrade import images, infra, infra_image
+from tests.cluster.agent_reports import report
+from tests.cluster.infra_release import images, infra, infra_image
 from tools.lab.hosts import leases
 from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS

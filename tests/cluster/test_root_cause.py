@@ -11,7 +11,8 @@ import yaml
 
 from dpu_shared.node_report import State
 from tests.cluster import health, root_cause
-from tests.cluster.test_conditions import report
+from tests.cluster.agent_reports import report
+from tests.cluster.tokens import dpus_revoked
 from tools.lab import breakage
 from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS
@@ -73,14 +74,6 @@ def no_binding(stage):
     stage.process.restart()  # existing watches would keep working
     kept = {**known, "metadata": {"name": TENANT_ROLE, "namespace": "tenant-1"}}
     return lambda: admin.apply(kept)
-
-
-def dpus_revoked(stage):
-    """Make the DPUs' token invalid."""
-    kubeconfig = json.loads(stage.lab.credentials.kept_kubeconfig(PODS))
-    user = kubeconfig["users"][0]["user"]
-    user["token"] = f"{user['token'][:-4]}AAAA"
-    health.put_kubeconfig(stage, json.dumps(kubeconfig), name=PODS_SECRET)
 
 
 def dpus_with_another_ca(stage):

@@ -4,7 +4,7 @@ import datetime as dt
 import json
 
 from dpu_operator import cli
-from tests.cluster.test_conditions import report
+from tests.cluster.agent_reports import report
 from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS
 

@@ -7,7 +7,7 @@ import pytest
 from dpu_operator.model.objects import TAINTED_BY, UNSERVED_TAINT
 from dpu_operator.plan.maintenance import taints
 from tests.cluster import health
-from tests.cluster.test_hosts_consent import denial, node
+from tests.cluster.dry_run_writes import denial, node
 from tools.lab.cluster.client import Client
 from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import HOSTS

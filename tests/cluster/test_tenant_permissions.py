@@ -10,14 +10,11 @@ import json
 import subprocess
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.x509.oid import NameOID
 
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT
 from tests.cluster import health
-from tests.unit.operator.plan.ovnkube.test_scripts import Box
+from tests.cluster.signing_requests import CSR, GROUP, request
+from tests.unit.operator.plan.ovnkube.script_box import Box
 from tests.unit.operator.plan.plan_inputs import planned
 from tests.unit.operator.plan.tenant.identities import decoded, infra_with, with_identity
 from tools.lab import operator_run
@@ -31,8 +28,6 @@ from tools.lab.tenant.credentials import NAMESPACE as ACCOUNTS
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs import binaries
 
-GROUP = "system:ovn-nodes"
-CSR = "certificates.k8s.io/v1/CertificateSigningRequest"
 WEBHOOK = "admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration"
 
 
@@ -129,34 +124,6 @@ def test_pods_use_the_token_itself_without_node_identity(stage):
 def volumes(stage):
     pod = stage.lab.infra.admin.get("apps/v1/DaemonSet", "ovnkube-node", "tenant-1")["spec"]["template"]["spec"]
     return {each["name"] for each in pod["volumes"]}
-
-
-def request(tenant_node):
-    """Return a private key and the certificate signing request that ovnkube would send for the node."""
-    key = ec.generate_private_key(ec.SECP256R1())
-    name = x509.Name(
-        [
-            x509.NameAttribute(NameOID.ORGANIZATION_NAME, GROUP),
-            x509.NameAttribute(NameOID.COMMON_NAME, f"system:ovn-node:{tenant_node}"),
-        ]
-    )
-    pem = x509.CertificateSigningRequestBuilder(name).sign(key, hashes.SHA256())
-    private = key.private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-    ).decode()
-    spec = {
-        "request": base64.b64encode(pem.public_bytes(serialization.Encoding.PEM)).decode(),
-        "signerName": "kubernetes.io/kube-apiserver-client",
-        "usages": ["digital signature", "client auth"],
-        "expirationSeconds": 86400,
-    }
-    metadata = {"name": f"ovn-{tenant_node}"}
-    return private, {
-        "apiVersion": "certificates.k8s.io/v1",
-        "kind": "CertificateSigningRequest",
-        "metadata": metadata,
-        "spec": spec,
-    }
 
 
 @pytest.fixture

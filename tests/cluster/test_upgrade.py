@@ -8,7 +8,8 @@ import yaml
 
 from dpu_operator import cli
 from tests.cluster import root_cause
-from tests.cluster.test_conditions import report
+from tests.cluster.agent_reports import report
+from tests.cluster.infra_release import OURS, SPACE, images, infra, infra_image
 from tools.lab.cluster.client import is_ready, name_of
 from tools.lab.cluster.informer import Informer
 from tools.lab.cluster.mco import POOL as POOL_KIND
@@ -16,9 +17,8 @@ from tools.lab.kubelets import faults
 from tools.lab.lab import DPUS, POOL
 from tools.lab.operator_run import operator_environment
 from tools.lab.stage import config
-from tools.lab.tenant.upgrade import DAEMON_SET, RELEASE, NetworkOperator
+from tools.lab.tenant.upgrade import DAEMON_SET, NetworkOperator
 
-SPACE, OURS = "tenant-1", "ovnkube-node"
 ROLLOUT = "dpu.openshift.io/rollout"
 CRASH_MESSAGE = (
     "F1124 12:00:00.000000 7 ovnkube.go:137] failed to run ovnkube: invalid encap IP 198.51.100.99: does not exist"
@@ -52,35 +52,9 @@ class Pods:
             self._informer.stop()
 
 
-def infra_image(release):
-    """Return the infra cluster's image for a release."""
-    return "registry.example.com/ovn-kubernetes@sha256:" + release.replace(".", "").ljust(8, "0") * 8
-
-
-def infra(stage, release):
-    """Move the infra cluster to a release, which provides that release's image for the DPUs."""
-    admin = stage.lab.infra.admin
-    item = admin.get(DAEMON_SET, OURS, "openshift-ovn-kubernetes")
-    containers = [
-        each | {"image": infra_image(release)} if each["name"] == "ovnkube-controller" else each
-        for each in item["spec"]["template"]["spec"]["containers"]
-    ]
-    patch = {
-        "metadata": {"annotations": {RELEASE: release}},
-        "spec": {"template": {"spec": {"containers": containers}}},
-    }
-    admin.patch(DAEMON_SET, OURS, patch, "openshift-ovn-kubernetes")
-
-
 def ours(stage):
     """Return the operator's DaemonSet."""
     return stage.lab.infra.admin.get(DAEMON_SET, OURS, SPACE)
-
-
-def images(stage):
-    """Return the image that each DPU runs."""
-    pods = stage.lab.infra.admin.list("v1/Pod", SPACE, labels="app=ovnkube-node")
-    return {str(pod["spec"].get("nodeName")): pod["spec"]["containers"][-1]["image"] for pod in pods}
 
 
 def all_run(stage, release):

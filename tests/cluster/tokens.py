@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import json
 
 from dpu_operator.kube.kubeconfig.vetting import vet
 from tests.cluster import health
@@ -55,3 +56,11 @@ def give_ten_minute_tokens(stage):
 def wait_renewed(stage, before, timeout=30):
     stage.wait(lambda: all(token(stage, name) != old for name, old in before.items()), "new tokens", timeout)
     stage.wait(lambda: data(stage, BOOTSTRAP)["token"] == token(stage, PODS_SECRET), "the DPUs' new token")
+
+
+def dpus_revoked(stage):
+    """Make the DPUs' token invalid."""
+    kubeconfig = json.loads(stage.lab.credentials.kept_kubeconfig(PODS))
+    user = kubeconfig["users"][0]["user"]
+    user["token"] = f"{user['token'][:-4]}AAAA"
+    health.put_kubeconfig(stage, json.dumps(kubeconfig), name=PODS_SECRET)

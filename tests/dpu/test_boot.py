@@ -8,8 +8,8 @@ from dpu_shared import node_report
 from dpu_shared.host_config import PATH, HostConfig, Mode
 from dpu_shared.node_report import State
 from tests.cluster import health
+from tests.cluster.host_drains import GATES, HOSTS, SHOP, cordoned, held, pods_on, run_pod
 from tests.cluster.spaces import is_observed
-from tests.cluster.test_maintenance import GATES, HOSTS, SHOP, cordoned, held, pods_on, run_pod
 from tools.images.archives import agent_archive
 from tools.images.registry_server import digest_of, plain_registry, renamed
 from tools.lab.cluster.client import name_of

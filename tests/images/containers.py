@@ -5,8 +5,13 @@ import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.images import containers
 from tools.images.archives import key, store
-from tools.programs import workstation
+from tools.images.recipe import AGENT
+from tools.programs import directories, workstation
+
+PROGRAMS = directories.REPOSITORY / ".venv" / "bin"
+DRY_RUN = ("apply", "--dry-run", "-o", "json")
 
 AS_A_POD = (
     "--network=none", "--read-only", "--read-only-tmpfs=false", "--cap-drop=all", "--security-opt=no-new-privileges",
@@ -91,3 +96,19 @@ def root(image):
         yield Path(mounted.stdout.strip())
     finally:
         podman("image", "unmount", name(image))
+
+
+def outside(program, *arguments):
+    return subprocess.run([PROGRAMS / program, *arguments], capture_output=True, text=True, check=False)
+
+
+@contextmanager
+def service(*arguments, options, image=""):
+    """Run the agent's container for the duration of the block."""
+    started = containers.podman("run", "--detach", *options, image or containers.name(AGENT), *arguments, apart=True)
+    assert started.returncode == 0, started.stderr
+    container = started.stdout.strip()
+    try:
+        yield container
+    finally:
+        containers.podman("rm", "--force", container)

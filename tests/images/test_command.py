@@ -1,23 +1,8 @@
 """The `make images` command."""
 
-import os
-import subprocess
-import sys
-
 import pytest
 
-from tools.programs import directories
-
-
-def images(*programs, **variables):
-    return subprocess.run(
-        [sys.executable, "-m", "tools.images", *programs],
-        cwd=directories.REPOSITORY,
-        env=os.environ | variables,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+from tests.images.build_command import images
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,8 @@ import time
 import pytest
 
 from tests.images import containers
-from tests.images.containers import AS_ON_A_DPU
-from tests.images.test_command import images
-from tests.images.test_run import DRY_RUN, outside, service
+from tests.images.build_command import images
+from tests.images.containers import AS_ON_A_DPU, DRY_RUN, outside, service
 from tools.images import archives, debian
 
 pytestmark = pytest.mark.long

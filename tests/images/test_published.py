@@ -18,7 +18,7 @@ import yaml
 
 from dpu_shared import __version__
 from tests.boot.script_sandbox import mirrored
-from tests.install.test_bundle import properties
+from tests.install.olm_bundles import properties
 from tests.unit.docpages import blocks, page, section
 from tools.images import archives, contents, recipe
 from tools.images.registry_server import Registry, plain_registry

@@ -3,29 +3,21 @@
 import json
 import subprocess
 import time
-from contextlib import contextmanager
 from pathlib import Path
 
 import yaml
 
 from dpu_shared.host_config import HostConfig
 from tests.images import containers
-from tests.images.containers import AS_A_POD, AS_ON_A_DPU
+from tests.images.containers import AS_A_POD, AS_ON_A_DPU, DRY_RUN, outside, service
 from tools.images.recipe import AGENT, OPERATOR
-from tools.programs import directories
 
-PROGRAMS = directories.REPOSITORY / ".venv" / "bin"
-DRY_RUN = ("apply", "--dry-run", "-o", "json")
 BOOT = """
 for folder in proc sys dev run; do mount --rbind /$folder "$0/$folder"; done
 mount --bind / "$0/host"
 exec env -i PATH=/usr/bin:/bin "$(command -v chroot)" "$0" /opt/app/bin/dpu-agent "$@"
 """
 """What systemd does for a unit with `RootDirectory=` and bind mounts of the host's directories."""
-
-
-def outside(program, *arguments):
-    return subprocess.run([PROGRAMS / program, *arguments], capture_output=True, text=True, check=False)
 
 
 def test_operator_renders_in_a_restricted_pod():
@@ -98,15 +90,3 @@ def get_from_container(container, url):
     """GET a URL from inside the container, using Python because the image has no other HTTP client."""
     program = "import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1]).read().decode())"
     return containers.podman("exec", container, "python", "-c", program, url)
-
-
-@contextmanager
-def service(*arguments, options, image=""):
-    """Run the agent's container for the duration of the block."""
-    started = containers.podman("run", "--detach", *options, image or containers.name(AGENT), *arguments, apart=True)
-    assert started.returncode == 0, started.stderr
-    container = started.stdout.strip()
-    try:
-        yield container
-    finally:
-        containers.podman("rm", "--force", container)

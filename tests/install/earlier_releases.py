@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from dpu_shared.node_report import BOOT_ID
-from tests.cluster.test_conditions import report
-from tests.cluster.test_maintenance import SHOP
+from tests.cluster.agent_reports import report
+from tests.cluster.host_drains import SHOP
 from tools.lab.cluster.client import ApiError, name_of
 from tools.lab.realnode import PROGRAM, python_path
 from tools.programs import directories

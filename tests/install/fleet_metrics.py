@@ -22,7 +22,7 @@ from dpu_shared.node_report import State
 from tests.unit.card_telemetry import UPDATE, card, node_with
 from tests.unit.docpages import ROOT
 from tests.unit.operator.example_world import NOW, World, healthy
-from tests.unit.operator.plan.conditions.test_transitions import expiring, first_node
+from tests.unit.operator.plan.conditions.condition_changes import expiring, first_node
 from tools.dashboards.fleet import FLEET
 from tools.dashboards.picture import QueryResults, svg
 from tools.programs.prometheus import Scrape, serving

@@ -19,7 +19,7 @@ from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.node_report import CARD, State
 from tests.unit.card_telemetry import UPDATE, card
 from tests.unit.operator.example_world import NOW, healthy
-from tests.unit.operator.plan.conditions.test_transitions import (
+from tests.unit.operator.plan.conditions.condition_changes import (
     MCO,
     expiring,
     first_node,
@@ -27,7 +27,7 @@ from tests.unit.operator.plan.conditions.test_transitions import (
     untainted,
     without_machines,
 )
-from tests.unit.operator.plan.features.test_holds import with_network
+from tests.unit.operator.plan.features.tenant_networks import with_network
 from tests.unit.operator.plan.health.faults import (
     agent_silent,
     host_not_ready,
@@ -37,7 +37,7 @@ from tests.unit.operator.plan.health.faults import (
     pods_stuck,
     use_functions,
 )
-from tests.unit.operator.plan.maintenance.test_reboots import pod, rebooted
+from tests.unit.operator.plan.maintenance.rebooted_dpus import pod, rebooted
 from tests.unit.operator.plan.partial.fleet_events import CORDON, at
 from tests.unit.operator.plan.plan_inputs import with_object
 from tools.lab.stage import CHARTS

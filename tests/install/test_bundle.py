@@ -6,6 +6,7 @@ import subprocess
 import pytest
 import yaml
 
+from tests.install.olm_bundles import properties
 from tools import bundle
 from tools.bundle import OLM, SERVICE, Release, image
 from tools.programs import binaries
@@ -64,10 +65,6 @@ def test_catalog_is_valid_and_matches_opm_render(tmp_path):
     theirs = json.loads(run("opm", "render", str(tmp_path), level, "-o", "json").stdout)
     assert properties(theirs) == properties(ours)
     assert {each["image"] for each in theirs["relatedImages"]} <= {each["image"] for each in ours["relatedImages"]}
-
-
-def properties(item):
-    return {each["type"]: each["value"] for each in item["properties"]}
 
 
 def test_image_without_digest_is_rejected(monkeypatch):

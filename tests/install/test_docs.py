@@ -17,63 +17,27 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.cluster import health
-from tests.cluster.test_conditions import report
-from tests.cluster.test_maintenance import (
-    SHOP,
-    connect,
-    cordoned,
-    drain,
-    held,
-    power_cut,
-    protect,
-    run_pod,
-)
-from tests.cluster.test_upgrade import images, infra, infra_image
+from tests.cluster.agent_reports import report
+from tests.cluster.host_drains import SHOP, connect, cordoned, drain, held, power_cut, protect, run_pod
+from tests.cluster.infra_release import images, infra, infra_image
 from tests.install.helm import RELEASE
-from tests.install.reader import Reader
-from tests.install.shell import Shell
+from tests.install.manual_fixtures import ADD_TENANT, pods_on, reader, stage
 from tests.unit.docpages import page
 from tools.lab.cluster import mco
-from tools.lab.cluster.client import name_of
 from tools.lab.lab import DPUS, POOL
 from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import HOSTS
 from tools.lab.tenant.upgrade import NetworkOperator
 
+__all__ = ["reader", "stage"]
+
 pytestmark = pytest.mark.long
 
 HOST_LABELS = ("network.operator.openshift.io/dpu-host", "node-role.kubernetes.io/dpu-host")
-DPU_LABELS = ("network.operator.openshift.io/dpu", "node-role.kubernetes.io/dpu-worker")
 FUNCTION = {"limits": {"openshift.io/podvf": "1"}}
-ADD_TENANT = "dpu-operator add-tenant -f tenant-1.yaml --tenant-kubeconfig tenant-admin.kubeconfig"
 APPLY_BY_HAND = "dpu-operator check -f tenant-1.yaml\nkubectl apply"
-OF_0_3_0 = ("## Wait for the DPUs", "## From 0.3.0", "## Before you roll back", "## After the rollback")
-"""The sections that `test_last_release.py` follows."""
 NEXT = "4.21.3"
 """The tenant's next release, which the documented upgrade check is run against."""
-
-
-@pytest.fixture
-def stage(site):
-    """Two clusters without the objects that the docs create. Tenant hosts can reboot, and their pods can be evicted."""
-    lab = site.stage.lab
-    lab.credentials.remove()
-    lab.infra.admin.delete(mco.POOL, POOL)
-    for name in DPUS:
-        as_joined = {"metadata": {"labels": dict.fromkeys(DPU_LABELS)}, "spec": {"taints": None}}
-        lab.infra.admin.patch("v1/Node", name, as_joined)
-    lab.tenant.admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
-    lab.start_hosts()
-    return site.stage
-
-
-@pytest.fixture
-def reader(site, stage, tmp_path):
-    """A reader with the files that the docs assume: one from the tenant's administrator, the others from a registry."""
-    (tmp_path / "tenant-admin.kubeconfig").write_text(stage.lab.tenant.admin_kubeconfig.read_text())
-    shell = Shell(site.helm, tmp_path)
-    shell.record_push()
-    return Reader(shell, elsewhere=("### By OLM", *OF_0_3_0))
 
 
 @pytest.mark.timeout(1800)
@@ -262,11 +226,6 @@ def renew_the_credentials(stage, reader):
     reader.run_block("--rebuilt")  # the tenant is still the same, so this only shows that the command is accepted
     assert "revokes all of their tokens" in reader.run_block("--revoke")
     stage.wait_condition("TenantCredentialsValid", "True")
-
-
-def pods_on(stage, host):
-    """Return the workload pods."""
-    return [name_of(pod) for pod in stage.lab.tenant.admin.list("v1/Pod", SHOP, fields=f"spec.nodeName={host}")]
 
 
 def valid(stage):

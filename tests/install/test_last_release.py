@@ -8,13 +8,12 @@ from contextlib import contextmanager
 import pytest
 import yaml
 
-from tests.cluster.test_maintenance import SHOP, cordoned
+from tests.cluster.host_drains import SHOP, cordoned
 from tests.install.earlier_releases import Release
 from tests.install.helm import RELEASE
+from tests.install.manual_fixtures import ADD_TENANT, OFFLOAD_CONFIG, pods_on, reader
 from tests.install.reader import Reader
-from tests.install.test_docs import ADD_TENANT, pods_on, reader
-from tests.install.test_releases import ADMIN, agents, install, site, stage, wait_until_served
-from tests.install.test_topic_pages import OFFLOAD_CONFIG
+from tests.install.upgrade_fixtures import ADMIN, agents, install, site, stage, wait_until_served
 from tools.lab.cluster.client import name_of
 from tools.lab.hosts import sriov_operator
 from tools.lab.kubelets.simulated_nodes import SIMULATED_AGENT

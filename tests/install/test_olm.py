@@ -5,7 +5,6 @@ no image can be unpacked here. test_bundle.py covers the bundle's own contents.
 """
 
 import contextlib
-import shutil
 from dataclasses import dataclass
 
 import pytest
@@ -14,13 +13,13 @@ import yaml
 from dpu_shared import __version__
 from tests import rbac_audit
 from tests.cluster import health
-from tests.install.conftest import Site
 from tests.install.helm import IMAGES, RELEASE
+from tests.install.install_site import Site
 from tests.install.isolated import isolated_programs
 from tests.install.olm import ADDRESS, CATALOGS, Olm
+from tests.install.olm_bundles import OPERATOR_IMAGE, bind, texts, version
 from tests.install.shell import Shell
-from tests.unit.docpages import blocks, page, section
-from tools import yamlfiles
+from tests.unit.docpages import page, section
 from tools.bundle import Release
 from tools.lab import operator_run
 from tools.lab.cluster import audit
@@ -39,7 +38,6 @@ SERVED = (
 )  # fmt: skip
 REPORTING_RESOURCES = {("ovnkubeconfigs", "status"), ("events", ""), (rbac_audit.GRANTED_BY_OLM, "")}
 """The only resources that the operator writes if everything is already in sync."""
-OPERATOR_IMAGE = "registry.example.com/dpu-network-operator/dpu-operator@sha256:" + "b8" * 32
 
 
 @dataclass
@@ -119,20 +117,9 @@ class OlmSite:
         self.approve()
 
 
-def texts(document):
-    return [text for _, text in blocks(document)]
-
-
 def install():
     """Return the documented blocks: images, catalog, subscription, pull secret access and policies."""
     return texts(section(page("install.md"), "### By OLM"))
-
-
-def bind():
-    """Return the documented command that grants the operator its permissions in a tenant's namespace."""
-    steps = texts(page("tenant-accounts.md"))
-    (text,) = [each for each in steps if "create rolebinding dpu-network-operator-tenant" in each]
-    return text
 
 
 def uninstall():
@@ -203,26 +190,6 @@ def test_operator_works_without_its_catalog(olm_site):
     assert olm_site.phase(__version__) == "Succeeded"
     olm_site.olm.offer(Release(OPERATOR_IMAGE, AGENT_IMAGE))
     olm_site.show_catalog()
-
-
-def version(number, folder, news=None, arguments="run"):
-    """Build another version, with a new CRD field `news` or with other arguments for the operator."""
-    chart = shutil.copytree(CHARTS, folder / number)
-    replace(chart / "Chart.yaml", __version__, number)
-    replace(chart / "templates/deployment.yaml", "args: [run", f"args: [{arguments}")
-    (file,) = chart.glob("crd/*.yaml")
-    (crd,) = yamlfiles.everything(file)
-    if news:
-        spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
-        spec["properties"]["news"] = {"type": "string", "description": "Only the newer version has it.", **news}
-    file.write_text(yaml.safe_dump(crd))
-    return Release(OPERATOR_IMAGE, AGENT_IMAGE, chart)
-
-
-def replace(file, old, new):
-    text = file.read_text()
-    assert old in text
-    file.write_text(text.replace(old, new))
 
 
 def test_upgrade_waits_for_rollout_and_spares_dpus(olm_site, tmp_path):

@@ -13,13 +13,13 @@ import yaml
 
 from dpu_shared import __version__
 from tests.cluster import health
-from tests.install.conftest import openshift_site
 from tests.install.earlier_releases import Release
 from tests.install.helm import RELEASE
+from tests.install.install_site import openshift_site
 from tests.install.isolated import isolated_programs
+from tests.install.olm_bundles import OPERATOR_IMAGE, bind, version
 from tests.install.reader import Reader
 from tests.install.shell import Shell
-from tests.install.test_olm import OPERATOR_IMAGE, bind, version
 from tools import bundle, yamlfiles
 from tools.images import archives
 from tools.images.registry_server import plain_registry

@@ -10,8 +10,8 @@ from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, POOL_LABEL
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from tests.cluster import health
-from tests.install.conftest import opened
 from tests.install.helm import RELEASE
+from tests.install.install_site import opened
 from tests.install.shell import Shell
 from tests.unit.docpages import blocks, page, section
 from tools.images.registry_server import PASSWORD, USER, locked_registry, pull_secret

@@ -5,59 +5,25 @@ The lab is that of `test_docs.py`, but each test has its own, and the DPUs' agen
 
 import pytest
 
-from tests.cluster.test_maintenance import SHOP, controllers_in, cordoned, run_pod, switch
-from tests.install.conftest import openshift_site
-from tests.install.earlier_releases import Agents, Release
+from tests.cluster.host_drains import controllers_in, cordoned, run_pod, switch
+from tests.install.earlier_releases import Release
 from tests.install.helm import RELEASE
+from tests.install.manual_fixtures import ADD_TENANT, DPU_LABELS, reader
 from tests.install.reader import Reader
-from tests.install.test_docs import ADD_TENANT, DPU_LABELS, reader
+from tests.install.upgrade_fixtures import ADMIN, agents, install, site, stage, wait_until_served
 from tests.unit.docpages import code_spans, page, section
 from tools.lab.cluster import mco
 from tools.lab.cluster.client import name_of
 from tools.lab.kubelets import simulated_nodes
 from tools.lab.lab import DPUS, POOL
 from tools.lab.tenant.credentials import HOSTS
-from tools.programs import binaries
 
-__all__ = ["reader"]
+__all__ = ["agents", "reader", "site", "stage"]
 
 pytestmark = pytest.mark.long
 
-ADMIN = "tenant-admin.kubeconfig"
 OURS = ("dpu-network-operator", "dpu.openshift.io", "dpu-operator", "dpu-ovnkube")
 """Strings by which an object shows that it comes from this project."""
-
-
-@pytest.fixture
-def site(tmp_path_factory):
-    """Earlier releases have other roles, so their requests prove nothing about today's."""
-    binaries.require_newest_kubernetes()  # a tenant of release 4.23 has MutatingAdmissionPolicies
-    with openshift_site(tmp_path_factory.mktemp("site"), audited=False) as made:
-        yield made
-
-
-@pytest.fixture
-def stage(site):
-    lab = site.stage.lab
-    lab.credentials.remove()
-    lab.tenant.admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
-    return site.stage
-
-
-@pytest.fixture
-def agents(stage):
-    with Agents(stage) as running:
-        yield running
-
-
-def install(name, site, reader):
-    """Install a release, and prepare its first tenant's file and mapping."""
-    release = Release.unpack(name, reader.shell.folder / "earlier")
-    release.install(site)
-    newer_fields = "  deletionProtection: Enabled\n  maintenance:\n    taintHosts: Enabled\n"
-    reader.run_block("cat > tenant-1.yaml", **{newer_fields: ""})
-    reader.run_block("kubectl annotate node dpu-$i")
-    return release
 
 
 def add_tenant_by_hand(release, reader):
@@ -156,13 +122,6 @@ def test_hosts_of_0_2_0_are_upgraded_repaired_and_removed(site, stage, reader, a
     named = code_spans(section(page("remove.md"), "### What is left"))
     left = marked_objects(stage) - before
     assert [each for each in left if each[2] not in named and not each[2].startswith("rendered-")] == []
-
-
-def wait_until_served(stage, reader):
-    stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready", timeout=180)
-    stage.wait(
-        lambda: reader.run_block("hosts list --tenant").count("  Served") == len(HOSTS), "all hosts", timeout=120
-    )
 
 
 def add_new_card(stage, dpu, host):

@@ -7,13 +7,13 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from tests.cluster.test_add_tenant import rejoin
-from tests.cluster.test_conditions import report
-from tests.cluster.test_spec_hosts import simulated_probes
-from tests.cluster.test_upgrade import infra
+from tests.cluster.added_tenant import rejoin
+from tests.cluster.agent_reports import report
+from tests.cluster.infra_release import infra
+from tests.cluster.spec_hosts_site import simulated_probes
+from tests.install.manual_fixtures import ADD_TENANT, OFFLOAD_CONFIG, reader
 from tests.install.reader import Reader
-from tests.install.test_docs import ADD_TENANT, reader
-from tests.install.test_releases import ADMIN, agents, site, stage
+from tests.install.upgrade_fixtures import ADMIN, agents, site, stage
 from tools.lab.cluster import mco
 from tools.lab.cluster.client import name_of
 from tools.lab.hosts import sriov_operator
@@ -27,7 +27,6 @@ pytestmark = pytest.mark.long
 
 PAGES = ("serve-hosts.md", "add-host.md", "verify.md", "features.md", "change-mtu.md", "primary-networks.md")
 ATTACHMENT = "NetworkAttachmentDefinition"
-OFFLOAD_CONFIG = ("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")
 
 
 @pytest.fixture

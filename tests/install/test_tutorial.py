@@ -13,9 +13,9 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from tests.cluster.test_spec_hosts import simulated_probes
+from tests.cluster.spec_hosts_site import simulated_probes
 from tests.install.cold_cards import agents_on_cold_cards
-from tests.install.test_docs import reader, stage
+from tests.install.manual_fixtures import reader, stage
 from tests.unit.docpages import blocks, page, section
 from tools.lab import machines, system_pods
 from tools.lab.cluster import mco_rules

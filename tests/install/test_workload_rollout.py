@@ -8,11 +8,11 @@ import yaml
 
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
-from tests.cluster.test_conditions import report
-from tests.cluster.test_hosts import apply_change_when_permitted
-from tests.cluster.test_maintenance import SHOP
+from tests.cluster.agent_reports import report
+from tests.cluster.host_drains import SHOP
+from tests.cluster.hosts_command import apply_change_when_permitted
+from tests.install.manual_fixtures import ADD_TENANT, pods_on, reader, stage
 from tests.install.reader import Reader
-from tests.install.test_docs import ADD_TENANT, pods_on, reader, stage
 from tools.lab.cluster.client import Client
 from tools.lab.cluster.informer import Informer
 from tools.lab.hosts import sriov_operator

@@ -9,7 +9,7 @@ import pytest
 
 from dpu_operator.hosts.plan.tenant_objects import no_open_vswitch
 from tests.unit.operator.hosts.released_objects import machine_config_of_0_2_0
-from tests.wire.test_host_units import rendered
+from tests.wire.host_machine_config import rendered
 from tools.lab.cluster.daemon_rules import units_by_name
 from tools.lab.nodes import network, system
 from tools.lab.nodes.node import Node

@@ -56,3 +56,9 @@ def blocks(text):
     """Return the language and content of each fenced block."""
     for found in FENCED.finditer(text):
         yield found[2], textwrap.dedent(found[3])
+
+
+def anchors(path):
+    """Return the anchors of a page's headings, as GitHub generates them."""
+    heads = re.findall(r"^#+ (.+)$", prose(path.read_text()), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", head.lower()).replace(" ", "-") for head in heads}

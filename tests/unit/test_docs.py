@@ -30,7 +30,7 @@ from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.node_report import NodeReport, State
 from tests import libyaml as yaml
 from tests.install import reader
-from tests.unit.docpages import ROOT, blocks, code_spans, page, prose, rows, section, without
+from tests.unit.docpages import ROOT, anchors, blocks, code_spans, page, rows, section, without
 from tests.unit.operator.plan.plan_inputs import infra_with
 from tools.lab import cli as lab_cli
 
@@ -57,12 +57,6 @@ def test_prerequisites_match_check():
 
 
 # -- links, names of machines ---------------------------------------------------------------------------------------
-
-
-def anchors(path):
-    """Return the anchors of a page's headings, as GitHub generates them."""
-    heads = re.findall(r"^#+ (.+)$", prose(path.read_text()), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", head.lower()).replace(" ", "-") for head in heads}
 
 
 @pytest.mark.parametrize("path", [*PAGES, ROOT / "systemd/README.md"], ids=lambda path: str(path.relative_to(ROOT)))

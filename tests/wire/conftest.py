@@ -1,6 +1,5 @@
 """Fixtures: a server that misbehaves on demand, a client for it, and a recorder of list-watch events."""
 
-import asyncio
 import contextlib
 import dataclasses
 import datetime as dt
@@ -13,20 +12,14 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from dpu_operator.kube import link as link_module
 from dpu_operator.kube import listwatch
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.link import LinkGate
-from dpu_operator.kube.listwatch import Broken, Changed, Listed, ListWatch
-from dpu_operator.model.kinds import CONFIG_MAP
-from dpu_operator.model.objects import Ref
 from tests.clocks import virtual_time  # noqa: F401 - a fixture
+from tests.wire.client_settings import TOKEN
 from tests.wire.scripted_server import TIMEOUT, Server
+from tests.wire.watch_recorder import WatchRecorder
 from tools.lab.cluster.pki import Authority, Pair
-from tools.programs.waiting import until
-
-TOKEN = "t0ken-that-must-not-leak"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -95,73 +88,10 @@ def request_timeout():
     return TIMEOUT
 
 
-SHORT_TIMEOUT = pytest.mark.parametrize("request_timeout", [0.4])
-"""Use it with `virtual_time`, or a healthy request may time out too."""
-
-
 @pytest_asyncio.fixture
 async def cluster(access, request_timeout):
     async with Cluster(access, request_timeout=request_timeout, connect_timeout=TIMEOUT) as made:
         yield made
-
-
-class WatchRecorder:
-    """Runs list-watches, and records their events and the link's states."""
-
-    def __init__(self, cluster, monkeypatch):
-        self.cluster = cluster
-        self._monkeypatch = monkeypatch
-        self.delays(FIRST_DELAY=0.02, DOWN_DELAY=0.1, REFUSED_DELAY=0.2, SILENCE=60.0, SETTLED=0.0)
-        self.links = []
-        self.gate = LinkGate(server="api", on_change=self._link)
-        self.events = []
-        self._tasks = []
-
-    def delays(self, **seconds):
-        """Set the constants of list-watches and their link."""
-        for name, value in seconds.items():
-            self._monkeypatch.setattr(listwatch if hasattr(listwatch, name) else link_module, name, value)
-
-    def watch(self, kind=CONFIG_MAP, *, name="", seconds=100, sure=True):
-        """Start a list-watch."""
-        ref = Ref(kind, "tenant", name)
-        made = ListWatch(self.cluster, ref, link=self.gate, seconds=lambda: seconds, sure=sure)
-        task = asyncio.create_task(made.run(self._event))
-        self._tasks.append(task)
-        return task
-
-    @property
-    def listed(self):
-        return [event for event in self.events if isinstance(event, Listed)]
-
-    @property
-    def changed(self):
-        return [event for event in self.events if isinstance(event, Changed)]
-
-    @property
-    def broken(self):
-        return [event for event in self.events if isinstance(event, Broken)]
-
-    @property
-    def states(self):
-        return [link.state for link in self.links]
-
-    async def until(self, condition):
-        """Wait until a condition on the recorded events is true."""
-        await until(condition, on_timeout=lambda: f"The link was {self.links}, and the events are {self.events[-20:]}.")
-
-    async def close(self):
-        for task in self._tasks:
-            task.cancel()
-        for task in self._tasks:
-            with contextlib.suppress(asyncio.CancelledError):
-                await task
-
-    def _event(self, event):
-        self.events.append(event)
-
-    def _link(self, link):
-        self.links.append(link)
 
 
 @pytest_asyncio.fixture

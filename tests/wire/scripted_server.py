@@ -276,3 +276,10 @@ async def _read_request(reader, connection):
     url = urlsplit(target)
     body = await reader.readexactly(int(headers.get("content-length", "0")))
     return Request(method, url.path, dict(parse_qsl(url.query, keep_blank_values=True)), headers, body, connection)
+
+
+def responding(status, body, content_type="application/json", **headers):
+    async def respond(exchange):
+        await exchange.respond(status, body, headers, content_type=content_type)
+
+    return respond

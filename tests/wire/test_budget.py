@@ -14,8 +14,7 @@ from dpu_operator.kube.budget import MIB, OverBudget, Share, TenantBudget, estim
 from dpu_operator.kube.client import Cluster, Unreachable
 from dpu_operator.kube.token_bucket import TokenBucket
 from dpu_operator.model.kinds import CONFIG_MAP
-from tests.wire.scripted_server import TIMEOUT, config_map
-from tests.wire.test_client import responding
+from tests.wire.scripted_server import TIMEOUT, config_map, responding
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 

@@ -19,19 +19,12 @@ from dpu_operator.kube.responses import Lines
 from dpu_operator.kube.transport import Transport
 from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, NODE, SECRET
 from dpu_operator.model.objects import Ref
-from tests.wire.conftest import SHORT_TIMEOUT, TOKEN
-from tests.wire.scripted_server import config_map, hang, refusing
+from tests.wire.client_settings import SHORT_TIMEOUT, TOKEN
+from tests.wire.scripted_server import config_map, hang, refusing, responding
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 
 HERE = Ref(CONFIG_MAP, "tenant", "ovn-ca")
-
-
-def responding(status, body, content_type="application/json", **headers):
-    async def respond(exchange):
-        await exchange.respond(status, body, headers, content_type=content_type)
-
-    return respond
 
 
 async def cut(exchange):

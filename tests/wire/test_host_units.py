@@ -5,16 +5,11 @@ import subprocess
 import pytest
 
 from dpu_operator.hosts.plan.tenant_objects import no_open_vswitch
-from tools.lab.cluster import daemon_rules, mco_rules
-from tools.lab.hosts import workers
+from tests.wire.host_machine_config import rendered
+from tools.lab.cluster import daemon_rules
 from tools.programs import workstation
 
 OPEN_VSWITCH = ("openvswitch.service", "ovs-vswitchd.service", "ovsdb-server.service")
-
-
-def rendered(*configs):
-    worker, pool = workers.worker_pool()
-    return mco_rules.rendered(pool | {"metadata": {"name": "any", "uid": "1"}}, [worker, *configs])
 
 
 @pytest.mark.parametrize("unit", OPEN_VSWITCH)

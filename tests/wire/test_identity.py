@@ -17,7 +17,7 @@ from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.kube.transport import session_as
 from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import Ref
-from tests.wire.conftest import TOKEN
+from tests.wire.client_settings import TOKEN
 from tests.wire.scripted_server import hang, refusing
 
 HERE = Ref(CONFIG_MAP, "tenant", "ovn-ca")

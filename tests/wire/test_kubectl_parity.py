@@ -9,22 +9,21 @@ import json
 import os
 import ssl
 import tempfile
-import time
 from pathlib import Path
 
 import pytest
-import yaml
 
 from dpu_operator.kube.client import Cluster, Unreachable
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.transport import session_as
 from dpu_shared.errors import UserError
 from tests.unit.operator.hostile_kubeconfigs import jwt
+from tests.wire.admin_kubeconfigs import EXEC_VERSION, ID_TOKEN, environment, oidc, write
 from tests.wire.scripted_server import TIMEOUT, Server
 from tools.programs import binaries
 
-EXEC_VERSION = "client.authentication.k8s.io/v1beta1"
-ID_TOKEN = jwt({"exp": int(time.time()) + 86400})
+__all__ = ["environment", "write"]
+
 IMPERSONATION = {"as": "ann", "as-uid": "7", "as-groups": ["ops"], "as-user-extra": {"a.io/b": ["c"]}}
 IMPERSONATED = {
     "authorization": "Bearer t",
@@ -44,40 +43,9 @@ def plugin(**status):
     return {"exec": {"apiVersion": EXEC_VERSION, "command": "printf", "args": ["%s", json.dumps(credential)]}}
 
 
-def oidc(**config):
-    return {"auth-provider": {"name": "oidc", "config": {"client-id": "c", "idp-issuer-url": "https://x"} | config}}
-
-
 def identity(request):
     headers = {name.lower(): value for name, value in request.headers.items()}
     return {name: value for name, value in headers.items() if name.startswith(("authorization", "impersonate"))}
-
-
-@pytest.fixture(autouse=True)
-def environment(monkeypatch, tmp_path):
-    for name in [name for name in os.environ if name.upper().endswith("_PROXY") or name.startswith("KUBE")]:
-        monkeypatch.delenv(name)
-    monkeypatch.setenv("HOME", str(tmp_path))
-
-
-@pytest.fixture
-def write(tmp_path, server, certificates):
-    """Write a kubeconfig for the test server, with a CA file and a token file beside it."""
-    (tmp_path / "ca.crt").write_text(certificates.authority.cert)
-    (tmp_path / "token").write_text("from-file\n")
-
-    def write(user, cluster=None, name="config"):
-        defaults = {"server": f"https://127.0.0.1:{server.port}", "certificate-authority": "ca.crt"}
-        config = {
-            "current-context": name,
-            "contexts": [{"name": name, "context": {"cluster": name, "user": name}}],
-            "clusters": [{"name": name, "cluster": defaults | (cluster or {})}],
-            "users": [{"name": name, "user": user}],
-        }
-        (tmp_path / name).write_text(yaml.safe_dump(config))
-        return str(tmp_path / name)
-
-    return write
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -10,8 +10,9 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.kube.link import LinkGate, backoff
 from dpu_operator.model.clusters import LinkState
-from tests.wire.conftest import SHORT_TIMEOUT, TOKEN, WatchRecorder
+from tests.wire.client_settings import SHORT_TIMEOUT, TOKEN
 from tests.wire.scripted_server import config_map, hang, refusing
+from tests.wire.watch_recorder import WatchRecorder
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 

@@ -12,7 +12,7 @@ from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.listwatch import Changed
 from dpu_operator.model.clusters import LinkState, Visibility
 from dpu_operator.model.kinds import CONFIG_MAP
-from tests.wire.conftest import SHORT_TIMEOUT
+from tests.wire.client_settings import SHORT_TIMEOUT
 from tests.wire.scripted_server import bookmark, config_map, hang, refusing
 
 pytestmark = pytest.mark.usefixtures("virtual_time")

@@ -17,8 +17,8 @@ from dpu_operator.model.kinds import POD
 from dpu_operator.model.objects import Ref
 from dpu_shared.errors import UserError
 from tests.unit.operator.hostile_kubeconfigs import jwt
+from tests.wire.admin_kubeconfigs import EXEC_VERSION, ID_TOKEN, environment, oidc, write
 from tests.wire.scripted_server import TIMEOUT, refusing
-from tests.wire.test_kubectl_parity import EXEC_VERSION, ID_TOKEN, environment, oidc, write
 
 __all__ = ["environment", "write"]
 

@@ -24,7 +24,7 @@ from dpu_agent.report.node_reporter import NodeReporter, WriteIntervals
 from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.exhaustive_cases import exhaustive_except
-from tests.wire.conftest import TOKEN
+from tests.wire.client_settings import TOKEN
 from tests.wire.scripted_server import TIMEOUT, Server, hang, refusing
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.cluster.pki import Pair

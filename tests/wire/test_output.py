@@ -7,7 +7,7 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.output import OutputLimits
 from dpu_operator.model.kinds import POD
 from dpu_operator.model.objects import Ref
-from tests.wire.conftest import TOKEN
+from tests.wire.client_settings import TOKEN
 from tests.wire.scripted_server import refusing
 
 HERE = Ref(POD, "tenant", "ovnkube-node-a")

@@ -9,7 +9,7 @@ from dpu_operator.model import image_references
 from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.registry.access.logins import RegistryLogin
-from tests.wire.conftest import SHORT_TIMEOUT
+from tests.wire.client_settings import SHORT_TIMEOUT
 from tests.wire.scripted_server import hang, refusing
 from tools.images.registry_server import pull_secret
 

@@ -18,7 +18,7 @@ import yaml
 from dpu_agent.paths import Paths
 from dpu_agent.report import tenant_api
 from dpu_agent.report.tenant_api import NotCheckedError, TenantApiWatch
-from tests.wire.conftest import TOKEN
+from tests.wire.client_settings import TOKEN
 from tests.wire.scripted_server import hang
 from tools.lab.cluster.kubeconfig import Access
 from tools.programs import workstation

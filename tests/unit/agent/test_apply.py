@@ -17,7 +17,7 @@ from dpu_shared.steps import Disruption
 from tests.unit.agent import example_machines as w
 from tests.unit.agent.drift import MISHAPS
 from tests.unit.agent.fakes import BUSY, REFUSED, Clock, Part, raising
-from tests.unit.agent.plan.test_prefixes import converged, unlimited
+from tests.unit.agent.plan.convergence import converged, unlimited
 from tests.unit.exhaustive_cases import exhaustive_except
 
 

@@ -15,7 +15,7 @@ from dpu_agent.plan.defaults import with_defaults
 from dpu_shared.host_config import Mode
 from dpu_shared.steps import Disruption
 from tests.unit.agent import example_machines as w
-from tests.unit.agent.plan.test_prefixes import converged
+from tests.unit.agent.plan.convergence import converged
 
 RECORDINGS = sorted(Path(__file__).with_name("recordings").glob("*.json"))
 each_recording = pytest.mark.parametrize("file", RECORDINGS, ids=lambda file: file.stem)

@@ -9,7 +9,6 @@ import subprocess
 import sys
 from functools import cache
 from pathlib import Path
-from unittest import mock
 
 import pytest
 
@@ -21,12 +20,12 @@ from dpu_operator.model.planned import TenantPlan
 from dpu_operator.plan.ovnkube.script_map import scripts_name
 from dpu_shared.errors import UserError
 from tests import libyaml as yaml
-from tests.unit.operator.commands.render.test_folder import file, inspected
+from tests.unit.operator.cli_runner import CONFIG, is_error_with_hint, run
+from tests.unit.operator.commands.input_files import file, inspected
 from tests.unit.operator.example_world import EXAMPLES, TENANT_NAMESPACE
 from tests.unit.operator.hostile_kubeconfigs import MARK, b64, good, written
 from tests.unit.operator.plan.tenant.identities import decoded, kubeconfig_secret, webhook
 
-CONFIG = str(EXAMPLES / "ovnkubeconfig.yaml")
 TENANT = str(EXAMPLES / "tenant-4.20")
 INFRA = str(EXAMPLES / "infra")
 PROGRAMS = Path(sys.executable).parent
@@ -37,26 +36,6 @@ Capture = pytest.CaptureFixture[str]
 def _clean(monkeypatch):
     for name in [name for name in os.environ if name.startswith("RELATED_IMAGE_") or name == "KUBECONFIG"]:
         monkeypatch.delenv(name)
-
-
-_parser = cache(cli._parser)
-"""Building the parser of all commands takes longer than most commands do. Parsing does not change it."""
-
-
-def run(capsys, *arguments):
-    try:
-        with mock.patch.object(cli, "_parser", _parser):
-            code = cli.main(arguments)
-    except SystemExit as end:
-        code = int(str(end.code or 0))
-    out = capsys.readouterr()
-    return code, out.out, out.err
-
-
-def is_error_with_hint(error):
-    """Return whether the error has two lines: what is wrong, and what to do about it."""
-    lines = error.rstrip("\n").split("\n")
-    return len(lines) == 2 and lines[0].startswith("error: ") and all(line.endswith(".") for line in lines)
 
 
 def kinds(stream):

@@ -11,7 +11,7 @@ import pytest
 from dpu_operator.switch_watcher import tenant_access
 from dpu_shared import console
 from dpu_shared.console import finish
-from tests.unit.test_conventions import modules
+from tests.unit.docpages import ROOT
 
 
 @pytest.mark.parametrize(("encoding", "shown"), [("latin-1", b"\xe4\\u2026"), ("utf-8", "ä…".encode())])
@@ -64,7 +64,8 @@ def test_an_uncaught_exception_is_escaped():
 
 def test_no_other_module_writes_to_the_standard_streams():
     direct = re.compile(r"\bprint\(|\bprint_exc|\bstd(out|err)\.(write|buffer)|dump(_all)?\(.*sys\.std")
-    found = [path for path in modules() if direct.search(path.read_text(encoding="utf-8"))]
+    modules = [path for folder in ("operator", "agent", "shared") for path in (ROOT / folder).rglob("*.py")]
+    found = [path for path in modules if direct.search(path.read_text(encoding="utf-8"))]
     # tenant_access.py runs in ovnkube's image, which lacks our packages. It prints only its own constants.
     assert [str(path) for path in found] == [tenant_access.__file__, console.__file__]
 

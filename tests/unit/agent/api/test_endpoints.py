@@ -1,96 +1,24 @@
 """Calls the endpoints in-process, and checks their responses against the OpenAPI document."""
 
-import asyncio
 import json
 import subprocess
 import sys
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 import pytest
 
 from dpu_agent.api.endpoints import application
 from dpu_agent.model.decision import Failure
 from dpu_agent.model.observation import Flows
-from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Counters, Snapshot, stuck_verdict
+from dpu_agent.model.snapshot import HEARTBEAT_LIMIT
 from dpu_agent.model.steps import AddPort, Step
 from dpu_agent.model.telemetry import Telemetry
-from dpu_agent.plan.compose import plan
-from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode
 from tests.unit.agent import example_machines as w
+from tests.unit.agent.api.asgi_client import Client
+from tests.unit.agent.api.fake_agent import Agent
 from tests.unit.card_telemetry import card
 from tests.unit.docpages import ROOT
-
-
-@dataclass(frozen=True)
-class Response:
-    status_code: int
-    headers: dict[str, str]
-    text: str
-
-    def json(self):
-        return json.loads(self.text)
-
-
-class Client:
-    """Calls the application as a server would."""
-
-    def __init__(self, app):
-        self._app = app
-
-    def get(self, path):
-        return self.request("GET", path)
-
-    def request(self, method, path):
-        scope = {
-            "type": "http", "asgi": {"version": "3.0"}, "http_version": "1.1", "method": method, "scheme": "http",
-            "path": path, "raw_path": path.encode(), "root_path": "", "query_string": b"", "headers": [],
-            "server": ("127.0.0.1", 9917), "client": ("127.0.0.1", 1),
-        }  # fmt: skip
-        sent = []
-
-        async def receive():
-            return {"type": "http.request", "body": b"", "more_body": False}
-
-        async def send(message):
-            sent.append(message)
-
-        asyncio.run(self._app(scope, receive, send))
-        start, *body = sent
-        headers = {name.decode(): value.decode() for name, value in start["headers"]}
-        return Response(start["status"], headers, b"".join(one.get("body", b"") for one in body).decode())
-
-
-class Agent:
-    """A fake `snapshot.Agent` whose state the test sets."""
-
-    def __init__(self):
-        self.snapshot = None
-        self.counters = Counters()
-        self.watching = {"devlink": True, "ovsdb": True, "udev": False}
-        self.report_error = ""
-        self.report_age = None
-        self.seconds = 1.25
-        self.seen = self.next = Telemetry()
-
-    def telemetry(self):
-        return self.seen
-
-    def refresh_telemetry(self):
-        self.seen = self.next
-
-    def age(self):
-        return self.seconds
-
-    def verdict(self):
-        if self.seconds > HEARTBEAT_LIMIT:
-            return stuck_verdict(self.seconds)
-        return self.snapshot.verdict if self.snapshot else STARTING
-
-    def saw(self, world, *failures):
-        found = plan(world)
-        self.snapshot = Snapshot(world, found, verdict(found, failures), failures, heartbeat=0.0)
-        return found
 
 
 @pytest.fixture
@@ -242,7 +170,10 @@ def test_openapi_loads_no_external_resources(client):
 def loaded_after(paths, modules):
     """Request each path in a new process. Return each status, and whether each module was loaded by then."""
     code = (
-        "import sys\nfrom tests.unit.agent.api.test_endpoints import Agent, Client, application\n"
+        "import sys\n"
+        "from dpu_agent.api.endpoints import application\n"
+        "from tests.unit.agent.api.asgi_client import Client\n"
+        "from tests.unit.agent.api.fake_agent import Agent\n"
         "client = Client(application(Agent()))\n"
         f"for path in {paths!r}:\n"
         f"    print(client.get(path).status_code, *(name in sys.modules for name in {modules!r}))"

@@ -25,7 +25,7 @@ from dpu_agent.commands.client import NotListeningError, get
 from dpu_agent.model.observation import Observation
 from dpu_shared.errors import UserError
 from tests.unit.agent import example_machines as w
-from tests.unit.agent.api.test_endpoints import Agent
+from tests.unit.agent.api.fake_agent import Agent
 from tools.programs.ports import free_port
 from tools.programs.waiting import eventually
 

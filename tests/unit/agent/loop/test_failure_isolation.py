@@ -16,7 +16,7 @@ from dpu_agent.plan.compose import plan
 from tests.unit.agent import example_machines as w
 from tests.unit.agent.drift import MISHAPS, drifted
 from tests.unit.agent.fakes import BUSY, REFUSED, Bench, Pipeline, configured
-from tests.unit.agent.plan.test_prefixes import converged, unlimited
+from tests.unit.agent.plan.convergence import converged, unlimited
 from tests.unit.exhaustive_cases import exhaustive_except
 
 MAY_BLOCK = {

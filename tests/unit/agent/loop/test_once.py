@@ -15,26 +15,9 @@ from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.steps import Disruption
 from tests.unit.agent import example_machines as w
 from tests.unit.agent.fakes import BUSY, REFUSED, Clock, Part, Pipeline, configured, raising
+from tests.unit.agent.loop.progress_recorder import Recorder
 
 REBOOT = HostConfig(max_disruption=Disruption.REBOOT)
-
-
-class Recorder:
-    def __init__(self):
-        self.waited = []
-        self.failures = []
-
-    def started(self, step):
-        pass
-
-    def done(self, step):
-        pass
-
-    def failed(self, failure):
-        self.failures.append(failure)
-
-    def waiting(self, why, seconds):
-        self.waited.append((why, seconds))
 
 
 class Console:

@@ -19,7 +19,7 @@ from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import HostConfig
 from tests.unit.agent import example_machines as w
 from tests.unit.agent.fakes import BUSY, Bench, Clock, Part, Pipeline, configured
-from tests.unit.agent.loop.test_once import Recorder
+from tests.unit.agent.loop.progress_recorder import Recorder
 
 RETRY_FOR = 45.0
 MACS = tuple(w.MACS.values())

@@ -13,7 +13,7 @@ from dpu_operator.model.image_references import Lookup, LookupNeeded
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from dpu_operator.registry import resolver
-from tests.unit.operator.controller.test_planner import change
+from tests.unit.operator.controller.infra_changes import change
 from tests.unit.operator.example_world import OPERAND, example_config
 from tests.unit.operator.operator_stage import opened
 

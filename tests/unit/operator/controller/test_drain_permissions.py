@@ -5,28 +5,9 @@ import pytest
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model import consent
 from dpu_operator.model.kinds import NODE, POD
-from dpu_operator.model.objects import Ref
 from dpu_operator.observe.watches import dry_runs, permission_check
-from tests.unit.operator.example_world import example_config
+from tests.unit.operator.controller.infra_changes import DRAINS, drain, draining_config
 from tests.unit.operator.operator_stage import opened
-
-DRAINS = "HostDrainProceeds"
-
-
-def draining_config():
-    config = example_config()
-    config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
-    return config
-
-
-def drain(stage, dpu="dpu-0"):
-    """Mark the DPU as the machine-config-operator does before it drains a node."""
-
-    def change(node):
-        node["metadata"].setdefault("annotations", {})["machineconfiguration.openshift.io/desiredDrain"] = "drain-1"
-        node.setdefault("spec", {})["unschedulable"] = True
-
-    stage.edit(stage.infra, Ref(NODE, None, dpu), change)
 
 
 @pytest.mark.parametrize(("verb", "kind"), [("patch", NODE), ("list", POD)], ids=["cordon the host", "read its pods"])

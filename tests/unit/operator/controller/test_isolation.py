@@ -16,7 +16,7 @@ from dpu_operator.observe.watches import resource_watches
 from dpu_operator.plan.nodes.host_label import BGP_LABEL
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from tests.unit.docpages import ROOT
-from tests.unit.operator.controller.test_drain_permissions import DRAINS, drain, draining_config
+from tests.unit.operator.controller.infra_changes import DRAINS, drain, draining_config
 from tests.unit.operator.example_world import TENANT_NAMESPACE, config_map
 from tests.unit.operator.operator_stage import opened
 

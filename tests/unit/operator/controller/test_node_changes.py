@@ -8,10 +8,10 @@ from dpu_operator.report.metrics import Metrics
 from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.card_telemetry import card
-from tests.unit.operator.controller.test_reconcile import second
+from tests.unit.operator.controller.infra_changes import second
 from tests.unit.operator.example_world import example_config
 from tests.unit.operator.operator_stage import opened
-from tests.unit.operator.report.test_metrics import scraped
+from tests.unit.operator.report.scraped_metrics import scraped
 
 DPU = Ref(NODE, None, "dpu-0")
 FIRST, SECOND = "tenant-1/cluster", "tenant-2/second"

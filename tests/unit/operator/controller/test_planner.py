@@ -7,14 +7,13 @@ import pytest
 
 from dpu_operator import plan as planning
 from dpu_operator.model.fields import name_of
-from dpu_operator.model.kinds import NODE
-from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
+from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.observe.watches import dpu_cluster, journal
-from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.plan import reports
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared import node_report
 from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.controller.infra_changes import change
 from tests.unit.operator.example_world import NAMESPACE, NOW, POOL
 from tests.unit.operator.lines import counted_lines
 from tests.unit.operator.operator_stage import card_report, kubeconfig, later, opened, stored_objects
@@ -39,13 +38,6 @@ async def serving(monkeypatch, dpus=12):
         await stage.until(lambda: stage.session.watches.tenant_cluster().card_macs)
         await stage.session._plan()
         yield stage
-
-
-async def change(stage, number, patch):
-    """Patch a DPU's Node, and wait until the operator has seen the change."""
-    name = f"dpu-{number}"
-    written = stage.infra.patch_now(Ref(NODE, None, name), patch)
-    await stage.until(lambda: not is_older(stage.controller.infra.nodes.get(name).object, written))
 
 
 @pytest.mark.exhaustive

@@ -26,7 +26,7 @@ from dpu_operator.observe.watches import pools, resource_watches
 from dpu_operator.observe.watches.infra import MachineConfigPools
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from tests.unit.operator.api_server import ApiServer
-from tests.unit.operator.controller.test_drain_permissions import draining_config
+from tests.unit.operator.controller.infra_changes import draining_config, second
 from tests.unit.operator.example_world import (
     EXAMPLES,
     IMAGE,
@@ -1179,12 +1179,6 @@ async def test_node_kubeconfig_is_validated_too(monkeypatch):
 
 
 # several resources
-
-
-def second(namespace="tenant-2", created="2026-05-20T09:00:00Z"):
-    config = example_config()
-    config["metadata"] |= {"name": "second", "namespace": namespace, "uid": "uid-2", "creationTimestamp": created}
-    return config
 
 
 async def test_newer_resource_waits_for_the_older_ones_pool(monkeypatch):

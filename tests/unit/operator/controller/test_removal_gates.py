@@ -10,8 +10,8 @@ from dpu_operator.model.kinds import POD, SECRET
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.gate import FINALIZER
 from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION
-from tests.unit.operator.controller.test_drain_permissions import draining_config
-from tests.unit.operator.controller.test_removal_drains import GATES, HELD, HOST, MACHINES, deleted, gate_pod, removed
+from tests.unit.operator.controller.gated_removal import GATES, HELD, HOST, MACHINES, deleted, gate_pod, removed
+from tests.unit.operator.controller.infra_changes import draining_config
 from tests.unit.operator.example_world import NAMESPACE
 from tests.unit.operator.operator_stage import CONFIG, opened
 

@@ -11,19 +11,13 @@ from dpu_operator.apply import token_renewer
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.objects import RENEWAL_ANNOTATION
+from tests.unit.operator.account_tokens import DAY, token
 from tests.unit.operator.example_world import NOW, example_config, secret
-from tests.unit.operator.hostile_kubeconfigs import MARK, jwt
+from tests.unit.operator.hostile_kubeconfigs import MARK
 from tests.unit.operator.operator_stage import kubeconfig, kubeconfig_secret, later, opened
 
-DAY = 86400
 OPERATOR, DPUS = "tenant-kubeconfig", "tenant-kubeconfig-dpus"
 VALID = "TenantCredentialsValid"
-
-
-def token(account, issued, seconds=90 * DAY, uid="uid"):
-    start = int(issued.timestamp())
-    claims = {"sub": f"system:serviceaccount:dpu-network-operator:{account}", "iat": start, "exp": start + seconds}
-    return jwt(claims | {"kubernetes.io": {"serviceaccount": {"uid": uid}}})
 
 
 class Issuer:

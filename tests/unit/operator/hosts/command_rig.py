@@ -16,10 +16,10 @@ from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.kinds import SRIOV_POLICY
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.observe.watches import dpu_permissions
+from tests.unit.operator.cli_runner import run
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
 from tests.unit.operator.hosts.hand_over_world import HOST, bare_world, prepared_world
 from tests.unit.operator.hosts.operator_rig import Operator
-from tests.unit.operator.test_cli import run
 
 
 @dataclass

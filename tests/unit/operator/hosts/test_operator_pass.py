@@ -15,8 +15,8 @@ from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.unit.operator.hosts.hand_over_world import DPU, HOST, SHOP, mac_of, pod
 from tests.unit.operator.hosts.operator_rig import BACK, MOVING, OVER, OWNER
-from tests.unit.operator.hosts.plan.test_workloads import leave_pending
 from tests.unit.operator.hosts.unprepared_clusters import obj
+from tests.unit.operator.hosts.web_workload import leave_pending
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import is_ready
 from tools.lab.hosts import workers

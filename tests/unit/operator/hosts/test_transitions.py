@@ -11,9 +11,9 @@ from dpu_operator.kube.errors import Unreachable
 from dpu_operator.model.kinds import DISRUPTION_BUDGET
 from dpu_operator.plan.maintenance import taints
 from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.cli_runner import CONFIG
 from tests.unit.operator.hosts.hand_over_world import HOST, SHOP, pod
 from tests.unit.operator.hosts.unprepared_clusters import obj
-from tests.unit.operator.test_cli import CONFIG
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import workers
 

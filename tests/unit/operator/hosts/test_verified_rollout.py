@@ -9,10 +9,10 @@ from dpu_operator.kube.user_errors import ClusterUnreachableError
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_shared.errors import UserError
 from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.hosts.check_findings import DEAD_NODE_PORT
 from tests.unit.operator.hosts.hand_over_world import HOST
 
 ALL = ("hand-over", "--all")
-DEAD_NODE_PORT = [CheckLine(Check.NODE_PORT, CheckResult.FAILED, "Timed out.")]
 
 
 @pytest.mark.parametrize(

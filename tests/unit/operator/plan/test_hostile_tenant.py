@@ -21,7 +21,7 @@ from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.plan.pods import rollout, symptoms
 from dpu_shared import node_report
-from tests.unit.operator.plan.test_scale import lines_run, planned
+from tests.unit.operator.plan.plan_cost import lines_run, planned
 from tests.unit.operator.waiting_pods import rejected, waiting
 from tools.bench.worlds import worlds
 

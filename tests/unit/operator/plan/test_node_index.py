@@ -7,7 +7,7 @@ from dpu_operator.model.changes import Change
 from dpu_operator.model.fields import labels_of, name_of, uid_of
 from dpu_operator.plan.delivery.pool_state import members, selects
 from dpu_operator.plan.node_index import Nodes
-from tests.unit.operator.plan.delivery.test_pool_state import EXPRESSIONS, LABELS
+from tests.unit.operator.plan.selector_strategies import EXPRESSIONS, LABELS
 
 NAMES = "abcd"
 SELECTORS = st.fixed_dictionaries(

@@ -8,24 +8,11 @@ from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
-from dpu_operator.plan import plan
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from tests.unit.exhaustive_cases import exhaustive_except
-from tests.unit.operator.example_world import TREE
-from tests.unit.operator.lines import counted_lines
+from tests.unit.operator.plan.plan_cost import lines_run, planned
 from tools.bench.worlds import worlds
-
-
-def lines_run(work, infra, tenant):
-    work(infra, tenant)  # keeps one-time setup, such as the index, out of the count
-    with counted_lines() as lines:
-        work(infra, tenant)
-    return lines.total()
-
-
-def planned(infra, tenant):
-    return plan(infra, tenant, tree=TREE)
 
 
 def serving(infra, tenant):

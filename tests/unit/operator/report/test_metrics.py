@@ -4,45 +4,17 @@ import datetime as dt
 
 import pytest
 import pytest_asyncio
-from prometheus_client.parser import text_string_to_metric_families
 
 from dpu_operator.model.planned import Counts, TenantPlan
 from dpu_operator.report.metrics import LABEL_LIMIT, Metrics, Record
 from tests.unit.card_telemetry import FUNCTION, RUNNING, UPDATE, card, node_with
 from tests.unit.operator.example_world import NOW, healthy
 from tests.unit.operator.operator_stage import CONFIG, opened
-from tests.unit.operator.plan.conditions.test_transitions import credential, first_node, forgotten
+from tests.unit.operator.plan.conditions.condition_changes import credential, first_node, forgotten
+from tests.unit.operator.report.scraped_metrics import scraped
 
 AGENT = "dpu.openshift.io/agent-"
 Samples = dict[tuple[str, ...], float]
-LABELS = (
-    "resource",
-    "type",
-    "status",
-    "state",
-    "dpu",
-    "reason",
-    "secret",
-    "result",
-    "version",
-    "function",
-    "reporter",
-    "running",
-    "stored",
-)
-
-
-def scraped(text):
-    """Return each operator metric's values, keyed by its label values in the order of LABELS."""
-    found = {}
-    for family in text_string_to_metric_families(text.decode()):
-        for sample in family.samples:
-            if sample.name.startswith("dpu_operator_"):
-                name = sample.name.removeprefix("dpu_operator_")
-                found.setdefault(name, {})[tuple(sample.labels[each] for each in LABELS if each in sample.labels)] = (
-                    sample.value
-                )
-    return found
 
 
 def scrape_plan(plan, now=NOW):

@@ -13,9 +13,9 @@ from dpu_operator.model.reasons import known_reason
 from dpu_operator.report.events import event_for, is_bad, node_event
 from dpu_operator.report.status import build_status, changed_conditions, state
 from tests import libyaml as yaml
-from tests.unit.operator.commands.render.test_folder import CRD
+from tests.unit.operator.commands.input_files import CRD
 from tests.unit.operator.example_world import GOOD, NAMESPACE, example_config, healthy
-from tests.unit.operator.plan.conditions.test_transitions import TRANSITIONS, broken
+from tests.unit.operator.plan.conditions.condition_changes import TRANSITIONS, broken
 
 EARLY = dt.datetime(2026, 5, 20, 12, 0, 0, 123456, tzinfo=dt.UTC)
 LATER = EARLY + dt.timedelta(hours=1)

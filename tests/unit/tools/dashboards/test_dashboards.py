@@ -9,7 +9,7 @@ from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
 from tests import libyaml as yaml
-from tests.unit.test_monitoring import families
+from tests.unit.metric_catalog import families
 from tools.dashboards.__main__ import FOLDER, manifests
 from tools.dashboards.fleet import FLEET
 from tools.dashboards.panels import WIDTH

@@ -13,18 +13,21 @@ from dpu_operator.hosts import operator_pass, tenant_reader
 from dpu_operator.hosts.plan.impersonation import ROLE_REF, admitted_hosts
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.kube.kubeconfig.vetting import vet
+from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.fields import dig
 from dpu_operator.model.kinds import NODE, SECRET
 from dpu_operator.observe import snapshot
+from dpu_operator.observe.snapshot import Installed
 from dpu_operator.plan import compose
+from tests.unit.operator.account_tokens import token
 from tests.unit.operator.api_server import ApiServer
-from tests.unit.operator.commands.add_tenant.test_setup import RUNNING
-from tests.unit.operator.controller.test_token_renewal import token
+from tests.unit.operator.cli_runner import run
 from tests.unit.operator.example_world import AGENT, NAMESPACE, NOW, TENANT_NAMESPACE, TREE, secret
 from tests.unit.operator.hosts.hand_over_world import prepared_world
 from tests.unit.operator.operator_stage import CONFIG, kubeconfig
-from tests.unit.operator.test_cli import run
 from tools.lab.stage import config
+
+RUNNING = Installed(lease=Visibility.PRESENT, holder="pod x", may_not_read=("secrets",), may_pull=True, refusal="")
 
 HOSTS = ["dpu-host-0", "dpu-host-1", "dpu-host-2"]
 OF_OPERATOR = "tenant-kubeconfig"

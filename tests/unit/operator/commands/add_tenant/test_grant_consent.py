@@ -23,10 +23,10 @@ from dpu_operator.model.kinds import CLUSTER_ROLE_BINDING, NODE, OVN_KUBE_CONFIG
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref, ref_of
 from dpu_operator.plan.diff import differences
 from dpu_shared import console
-from tests.unit.operator.commands.add_tenant.test_siblings import add_sibling
+from tests.unit.operator.cli_runner import run
+from tests.unit.operator.commands.add_tenant.sibling_resource import add_sibling
 from tests.unit.operator.hosts.unprepared_clusters import obj, port
 from tests.unit.operator.operator_stage import CONFIG
-from tests.unit.operator.test_cli import run
 
 GRANT = "--grant-consent"
 BINDING = Ref(CLUSTER_ROLE_BINDING, None, MANAGER)

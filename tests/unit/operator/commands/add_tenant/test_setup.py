@@ -7,15 +7,14 @@ import pytest
 from dpu_operator.commands.add_tenant import desired_state
 from dpu_operator.commands.add_tenant.admission import Consent
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
-from dpu_operator.observe.snapshot import Installed
 from dpu_operator.plan.cluster_identity import ACCEPT_ANNOTATION, tenant_id
 from dpu_operator.plan.field_owners import STATED
 from dpu_shared.errors import UserError
+from tests.unit.operator.commands.add_tenant.add_tenant_rig import RUNNING
 from tests.unit.operator.example_world import NAMESPACE, healthy
 from tools.lab.stage import config
 
 HOSTS = ("dpu-host-0", "dpu-host-1", "dpu-host-2")
-RUNNING = Installed(lease=Visibility.PRESENT, holder="pod x", may_not_read=("secrets",), may_pull=True, refusal="")
 WEBHOOK = Seen(Visibility.PRESENT, {"webhooks": [{"name": "node.network-node-identity.openshift.io"}]})
 
 

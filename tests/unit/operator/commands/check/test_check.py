@@ -24,9 +24,9 @@ from dpu_operator.observe.scope import OPTIONAL, REQUIRED
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT
 from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.cli_runner import is_error_with_hint, run
 from tests.unit.operator.example_world import EXAMPLES, TENANT_NAMESPACE
 from tests.unit.operator.hostile_kubeconfigs import MARK, good, jwt, with_cluster, written
-from tests.unit.operator.test_cli import is_error_with_hint, run
 
 Capture = pytest.CaptureFixture[str]
 TOKEN = f"token-{MARK}"

@@ -7,9 +7,9 @@ import threading
 import pytest
 
 from dpu_operator.controller import app
+from tests.unit.operator.cli_runner import is_error_with_hint, run
 from tests.unit.operator.example_world import EXAMPLES
 from tests.unit.operator.hostile_kubeconfigs import good, written
-from tests.unit.operator.test_cli import is_error_with_hint, run
 
 Capture = pytest.CaptureFixture[str]
 CONFIG = str(EXAMPLES / "ovnkubeconfig.yaml")

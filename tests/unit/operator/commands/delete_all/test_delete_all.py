@@ -12,9 +12,9 @@ from dpu_operator.model.kinds import LEASE, OVN_KUBE_CONFIG
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.conditions.removing import LEFT_ON_DPUS
 from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.cli_runner import is_error_with_hint, run
 from tests.unit.operator.example_world import example_config
 from tests.unit.operator.hostile_kubeconfigs import MARK, good, written
-from tests.unit.operator.test_cli import is_error_with_hint, run
 
 Capture = pytest.CaptureFixture[str]
 DELETED = "2026-01-01T00:00:00Z"

@@ -6,7 +6,7 @@ import yaml
 from dpu_operator.commands.files import crd_schema
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_shared.yaml_loader import SafeLoader
-from tests.unit.operator.commands.render.test_folder import CRD, MINIMAL, file, refusal
+from tests.unit.operator.commands.input_files import CRD, MINIMAL, file, refusal
 
 COMMON = {"type", "description", "default", "x-kubernetes-validations"}
 IMPLEMENTED = {

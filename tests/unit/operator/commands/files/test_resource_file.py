@@ -11,7 +11,7 @@ from dpu_operator.commands.files.resource_file import LIMIT, load_config
 from dpu_operator.commands.render import folder
 from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_shared.host_config import HostConfig
-from tests.unit.operator.commands.render.test_folder import CONFIG, CRD, MINIMAL, file, refusal
+from tests.unit.operator.commands.input_files import CONFIG, CRD, MINIMAL, file, refusal
 from tests.unit.operator.example_world import EXAMPLES, NOW, TREE, World
 
 

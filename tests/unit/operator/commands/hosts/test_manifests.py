@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.unit.operator.test_cli import run
+from tests.unit.operator.cli_runner import run
 from tools.lab.stage import config
 
 

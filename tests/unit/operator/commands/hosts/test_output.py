@@ -15,8 +15,8 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
 from dpu_shared.errors import UserError
+from tests.unit.operator.cli_runner import CONFIG, is_error_with_hint, run
 from tests.unit.operator.hosts.hand_over_world import DPU, HOST, pod
-from tests.unit.operator.test_cli import CONFIG, is_error_with_hint, run
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import workers
 

@@ -10,9 +10,9 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.kinds import CONFIG_MAP, NODE, SRIOV_POLICY
 from dpu_operator.model.objects import Ref
 from tests import libyaml as yaml
+from tests.unit.operator.cli_runner import CONFIG, is_error_with_hint, run
 from tests.unit.operator.hostile_kubeconfigs import good, with_cluster, written
 from tests.unit.operator.hosts.unprepared_clusters import HOSTS, Clusters
-from tests.unit.operator.test_cli import CONFIG, is_error_with_hint, run
 
 INFRA = "api.infra.example:6443"
 

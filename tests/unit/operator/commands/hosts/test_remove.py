@@ -13,9 +13,9 @@ from dpu_operator.model.objects import ref_of
 from dpu_operator.plan.cluster_identity import cluster_id
 from dpu_operator.plan.nodes.host_label import PROGRESS
 from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.cli_runner import CONFIG
 from tests.unit.operator.hosts.hand_over_world import HOST
 from tests.unit.operator.hosts.unprepared_clusters import obj, policy
-from tests.unit.operator.test_cli import CONFIG
 
 
 def lasting_objects(world):

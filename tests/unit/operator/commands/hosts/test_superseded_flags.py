@@ -10,9 +10,9 @@ import yaml
 from dpu_operator.commands.hosts import workload_patch
 from dpu_operator.hosts.plan.virtual_functions import TOLERATION
 from dpu_operator.model.kinds import DEPLOYMENT
+from tests.unit.operator.cli_runner import CONFIG
 from tests.unit.operator.hosts.hand_over_world import HOST, SHOP, pod, prepared_world
 from tests.unit.operator.hosts.unprepared_clusters import obj
-from tests.unit.operator.test_cli import CONFIG
 
 CLUSTERS = ("-f", CONFIG, "--kubeconfig", "tenant", "--infra", "infra")
 SELECTOR = f"kubernetes.io/hostname={HOST}"

@@ -10,8 +10,8 @@ from dpu_operator.commands.hosts import host_list
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.model.kinds import OVN_KUBE_CONFIG
 from dpu_operator.model.objects import Ref
+from tests.unit.operator.cli_runner import CONFIG
 from tests.unit.operator.hosts.hand_over_world import HOST
-from tests.unit.operator.test_cli import CONFIG
 
 RESOURCE = Ref(OVN_KUBE_CONFIG, "tenant-1", "cluster")
 

@@ -20,9 +20,9 @@ from dpu_operator.plan.delivery.pool_state import of_role
 from dpu_operator.plan.maintenance.pods import MIRROR_ANNOTATION
 from dpu_shared import console
 from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.cli_runner import run
 from tests.unit.operator.hosts.unprepared_clusters import obj
 from tests.unit.operator.operator_stage import kubeconfig
-from tests.unit.operator.test_cli import run
 
 PAIRS = ("dpu-0=host-0", "dpu-1=host-1")
 ROLE = "node-role.kubernetes.io/dpu"

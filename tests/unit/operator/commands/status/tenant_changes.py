@@ -1,9 +1,9 @@
-"""Changes to the first tenant of `test_status.Clusters`, as its operator would report them."""
+"""Changes to the first tenant of `status_rig.Clusters`, as its operator would report them."""
 
 from dpu_operator.model.kinds import NODE, OVN_KUBE_CONFIG
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
-from tests.unit.operator.commands.status.test_status import Clusters, patch_host
+from tests.unit.operator.commands.status.status_rig import Clusters, patch_host
 
 SPACE = "tenant-1"
 CONFIG = Ref(OVN_KUBE_CONFIG, SPACE, "cluster")

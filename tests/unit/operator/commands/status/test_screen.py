@@ -7,8 +7,8 @@ from dpu_operator.commands.status.plan import overview
 from dpu_operator.commands.status.screen import LiveView
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
+from tests.unit.operator.commands.status.status_rig import run_status
 from tests.unit.operator.commands.status.tenant_changes import HOST, SPACE, Site
-from tests.unit.operator.commands.status.test_status import run_status
 from tests.unit.operator.plan.partial.fleet_events import merged
 
 

@@ -20,10 +20,10 @@ from dpu_operator.observe.scope import REQUIRED
 from dpu_operator.plan.tenant.topology import Topology
 from tests import libyaml as yaml
 from tests.unit.operator.api_server import ApiServer
+from tests.unit.operator.cli_runner import is_error_with_hint, run
 from tests.unit.operator.example_world import EXAMPLES, TREE, World, central, example_tenant
 from tests.unit.operator.plan.plan_inputs import single_zone_tenant
 from tests.unit.operator.plan.tenant.identities import with_identity
-from tests.unit.operator.test_cli import is_error_with_hint, run
 
 Capture = pytest.CaptureFixture[str]
 CONFIG = str(EXAMPLES / "ovnkubeconfig.yaml")

@@ -21,9 +21,10 @@ from dpu_operator.model.kinds import (
     VOLUME_CLAIM,
 )
 from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.hosts.check_findings import findings
 from tests.unit.operator.hosts.hand_over_world import HOST, SHOP, pod
-from tests.unit.operator.hosts.plan.checks.test_preflight import findings
 from tests.unit.operator.hosts.unprepared_clusters import HOSTS, obj
+from tests.unit.operator.hosts.web_workload import deploy, leave_pending, replica, workload
 from tools.lab.hosts.workers import NETWORK_LABEL
 
 ALL = ("hand-over", "--all")
@@ -46,25 +47,6 @@ def requesting(resource):
 def prepared(**selector):
     selector |= {NETWORK_LABEL: ""}
     return {"containers": requesting("openshift.io/podvf"), "tolerations": [TOLERATION], "nodeSelector": selector}
-
-
-def workload(kind, **spec):
-    content = {"template": {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web"}], **spec}}}
-    return obj(kind, "web", SHOP, spec={"jobTemplate": {"spec": content}} if kind == CRON_JOB else content)
-
-
-def replica(name, node, **spec):
-    made = pod("web", node=node, **spec)
-    made["metadata"]["name"] = name
-    return made
-
-
-def deploy(world, nodes=(HOST,), **spec):
-    """Create Deployment `web` with its ReplicaSet, and a pod on each node."""
-    replicas = workload(REPLICA_SET, **spec)
-    replicas["metadata"]["ownerReferences"] = [{"kind": "Deployment", "name": "web", "controller": True}]
-    for each in (workload(DEPLOYMENT, **spec), replicas, *(replica(f"web-{node}", node, **spec) for node in nodes)):
-        world.tenant.put(each)
 
 
 def local_volume(world):
@@ -330,11 +312,6 @@ def test_workload_without_pods_blocks_a_take_back_only_as_a_cron_job(world, comm
     command.hand_over()
     world.tenant.put(workload(kind, **prepared()))
     command.take_back(code=code)
-
-
-def leave_pending(world, *conditions):
-    deploy(world)
-    world.tenant.put(replica("web-new", "") | {"status": {"phase": "Pending", "conditions": list(conditions)}})
 
 
 @pytest.mark.parametrize("remedy", ["repair", pytest.param("accept", marks=pytest.mark.exhaustive)])

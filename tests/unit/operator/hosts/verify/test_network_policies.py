@@ -10,16 +10,7 @@ from dpu_operator.hosts.verify import admission, probe_objects
 from dpu_operator.hosts.verify.diagnosis import traffic_lines
 from dpu_operator.kube.client import ApiError
 from dpu_operator.model.kinds import ADMIN_POLICY, BASELINE_POLICY, EGRESS_FIREWALL, NETWORK_POLICY, POD
-from tests.unit.operator.hosts.verify.test_verification import (
-    HOST,
-    LAYOUT,
-    PASSED,
-    Tenant,
-    cordon,
-    exited,
-    send,
-    tenant,
-)
+from tests.unit.operator.hosts.verify.probed_tenant import HOST, LAYOUT, PASSED, Tenant, cordon, exited, send, tenant
 
 DENY = {"ingress": [{"action": "Deny"}]}
 OURS, OTHERS = (

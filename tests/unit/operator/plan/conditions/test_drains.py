@@ -14,7 +14,7 @@ from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.nodes.host_label import POOL_LABEL
 from tests.unit.operator.plan.maintenance.drain_simulation import NAMESPACE, Simulation, evaluate_drains, pod
-from tests.unit.operator.plan.maintenance.test_steps import draining, emptied, iterate, returned
+from tests.unit.operator.plan.maintenance.drain_stages import draining, emptied, iterate, returned
 
 Change = Callable[[InfraCluster, TenantCluster], tuple[InfraCluster, TenantCluster]]
 

@@ -9,7 +9,7 @@ from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.kinds import DAEMON_SET
 from tests.unit.operator.example_world import GOOD, NOW, healthy
-from tests.unit.operator.plan.conditions.test_transitions import first_node, misplaced, untainted
+from tests.unit.operator.plan.conditions.condition_changes import first_node, misplaced, untainted
 from tools.lab.cluster import mco_rules
 
 PLACED, APPLIED = "SystemPodsPlaced", "MachineConfigApplied"

@@ -10,31 +10,15 @@ from dpu_operator import plan as planning
 from dpu_operator.commands.render import folder
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG
-from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Truth
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
 from dpu_shared import host_config
 from dpu_shared.host_config import HostConfig
-from tests.unit.operator.example_world import AGENT, GOOD, NAMESPACE, NOW, OPERAND, World, example_config, foreign
+from tests.unit.operator.example_world import AGENT, GOOD, NOW, OPERAND, World, example_config, foreign
+from tests.unit.operator.plan.delivery.daemonset_world import PODS, plain, running
 
-PODS = Ref(DAEMON_SET, NAMESPACE, "dpu-agent")
 GONE = Seen(Visibility.ABSENT)
-
-
-def plain():
-    """Return a world with DaemonSet delivery, in which no machine-config-operator objects are read."""
-    return World(infra_changes={"delivery": DAEMON_SET, "pool": Seen(Visibility.PRESENT, pool_state.of_role("dpu"))})
-
-
-def running():
-    """Return a fully reconciled world in which every condition is healthy."""
-    world = plain()
-    world.converge()
-    world.daemon_set_controller()
-    world.daemon_set_controller(PODS)
-    world.agents()
-    return world
 
 
 def container(obj):

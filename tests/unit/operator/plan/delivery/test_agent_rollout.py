@@ -9,7 +9,7 @@ from dpu_operator.plan.objects import content_hash
 from dpu_operator.plan.pods.serving import NOTES_ANNOTATION
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD
 from tests.unit.operator.example_world import NOW
-from tests.unit.operator.plan.delivery.test_agent_daemonset import PODS, running
+from tests.unit.operator.plan.delivery.daemonset_world import PODS, running
 
 DPUS = ("dpu-0", "dpu-1", "dpu-2")
 

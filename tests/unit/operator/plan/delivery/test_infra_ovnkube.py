@@ -11,7 +11,7 @@ from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.observe.snapshot import Installed
 from tests.unit.operator.example_world import healthy
-from tests.unit.operator.plan.delivery.test_agent_daemonset import running
+from tests.unit.operator.plan.delivery.daemonset_world import running
 
 INFRAS = Ref(DAEMON_SET, "openshift-ovn-kubernetes", "ovnkube-node")
 

@@ -4,16 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator.plan.delivery.pool_state import members, selects
-
-KEYS = st.sampled_from(["a", "b", "c.example.com/d"])
-VALUES = st.sampled_from(["", "x", "y", "z"])
-LABELS = st.dictionaries(KEYS, VALUES)
-EXPRESSIONS = st.one_of(
-    st.fixed_dictionaries(
-        {"key": KEYS, "operator": st.sampled_from(["In", "NotIn"]), "values": st.lists(VALUES, min_size=1)}
-    ),
-    st.fixed_dictionaries({"key": KEYS, "operator": st.sampled_from(["Exists", "DoesNotExist"])}),
-)
+from tests.unit.operator.plan.selector_strategies import EXPRESSIONS, KEYS, LABELS, VALUES
 
 
 def single(expression, labels):

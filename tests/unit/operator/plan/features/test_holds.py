@@ -4,14 +4,10 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.model.clusters import OvnNetwork, TenantKey
+from dpu_operator.model.clusters import TenantKey
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from tests.unit.operator.example_world import GOOD, IMAGE, OPERAND, config_map, healthy
-
-
-def with_network(world, *, primary=True):
-    world.tenant = dataclasses.replace(world.tenant, networks=(OvnNetwork("shop/blue", "layer2", primary),))
-    return world
+from tests.unit.operator.plan.features.tenant_networks import with_network
 
 
 def change_pods_and_machines(world):

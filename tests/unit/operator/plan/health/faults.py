@@ -12,11 +12,13 @@ from dpu_operator.model.objects import POD_FUNCTIONS, Ref
 from dpu_operator.model.pod_waits import StuckPod
 from dpu_operator.observe.scope import host_ovnkube_pod
 from dpu_operator.plan.maintenance.cases import HELD_FOR
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_shared import node_report
 from dpu_shared.card_report import CardReport
 from dpu_shared.node_report import State as Agent
 from tests.unit.operator.example_world import NAMESPACE, NOW, healthy
-from tests.unit.operator.plan.partial.fleet_events import merged, note
+from tests.unit.operator.plan.health import faults
+from tests.unit.operator.plan.partial.fleet_events import at, merged, note
 from tools.lab.cluster import mco_rules
 
 DPU, HOST = "dpu-0", "dpu-host-0"
@@ -176,3 +178,19 @@ def observed(seen):
 
 def record(seen, name=DPU):
     return next(each for each in observed(seen).records if name in (each.dpu, each.host))
+
+
+def degraded_reason(seen):
+    found = seen.condition("Degraded")
+    return found.reason if found.status == "True" else ""
+
+
+def own_network(seen, host=HOST, dpu=DPU):
+    """The host has not been handed over, so the DPU's pod has waited for a long time."""
+    patch_host(seen, at("metadata labels", {DPU_HOST_LABEL: None}), host)
+    faults.pod_not_ready(seen, 60, dpu, initContainerStatuses=[{"name": "wait-for-mapping", "state": {"running": {}}}])
+
+
+def needs_link_flap(seen, dpu=DPU):
+    patch_dpu(seen, note(node_report.STATE, "RebootRequired"), dpu)
+    patch_dpu(seen, note(node_report.WAITS_FOR, "LinkFlap"), dpu)

@@ -8,9 +8,9 @@ from dpu_operator.commands.status import explain, status
 from dpu_operator.commands.status.plan.tenant import as_data
 from dpu_operator.model.clusters import LinkState
 from dpu_operator.plan.nodes.host_label import PROGRESS
-from tests.unit.operator.plan.conditions.test_transitions import expiring
+from tests.unit.operator.plan.conditions.condition_changes import expiring
 from tests.unit.operator.plan.health import faults
-from tests.unit.operator.plan.health.test_records import needs_link_flap, own_network
+from tests.unit.operator.plan.health.faults import needs_link_flap, own_network
 from tests.unit.operator.plan.partial.fleet_events import CORDON, note
 
 

@@ -18,8 +18,15 @@ from dpu_shared import node_report
 from tests.unit.docpages import page
 from tests.unit.operator.example_world import NOW, OPERAND
 from tests.unit.operator.plan.health import faults
-from tests.unit.operator.plan.health.faults import DPU, HOST, patch_dpu, patch_host, record
-from tests.unit.operator.plan.health.test_records import degraded, own_network
+from tests.unit.operator.plan.health.faults import (
+    DPU,
+    HOST,
+    degraded_reason,
+    own_network,
+    patch_dpu,
+    patch_host,
+    record,
+)
 from tests.unit.operator.plan.partial.fleet_events import SimulatedClusters, at, note
 
 NO_CONDITIONS = at("status conditions", [])
@@ -158,7 +165,7 @@ def test_silence_is_described_coarsely(minutes, expected):
     seen = faults.world()
     faults.agent_silent(seen, minutes)
     assert expected in record(seen).fact(Subject.AGENT).message
-    assert degraded(seen) == ("AgentSilent" if expected else "")
+    assert degraded_reason(seen) == ("AgentSilent" if expected else "")
 
 
 @pytest.mark.parametrize(
@@ -169,7 +176,7 @@ def test_silence_is_expected_around_a_reboot(status, minutes, state):
     seen = faults.world()
     faults.agent_silent(seen)
     patch_dpu(seen, at("status conditions", [{"type": "Ready", "status": status, "lastTransitionTime": ago(minutes)}]))
-    assert (record(seen).fact(Subject.AGENT).state, bool(degraded(seen))) == (state, state == "Unhealthy")
+    assert (record(seen).fact(Subject.AGENT).state, bool(degraded_reason(seen))) == (state, state == "Unhealthy")
 
 
 def test_silent_agent_does_not_hide_an_outage_from_alerts():
@@ -186,7 +193,7 @@ def test_hosts_ovnkube_has_a_grace_period_unless_it_keeps_crashing(minutes, rest
     seen = faults.world()
     assert not seen.plan().wants_host_ovnkube_pods
     faults.host_ovnkube_crashes(seen, minutes, restarts)
-    assert (degraded(seen), seen.plan().wants_host_ovnkube_pods) == (reason, True)
+    assert (degraded_reason(seen), seen.plan().wants_host_ovnkube_pods) == (reason, True)
     assert "no such device" in record(seen).cause.message
     assert record(seen, "dpu-1").state is State.HEALTHY
 
@@ -195,7 +202,7 @@ def test_hosts_ovnkube_may_crash_while_its_dpu_reboots():
     seen = faults.world()
     faults.host_ovnkube_crashes(seen, restarts=5)
     faults.rebooting(seen)
-    assert (record(seen).state, degraded(seen)) == (State.CHANGING, "")
+    assert (record(seen).state, degraded_reason(seen)) == (State.CHANGING, "")
 
 
 def test_host_that_is_switched_off_is_the_cause_and_not_its_pod():

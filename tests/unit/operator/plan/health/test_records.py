@@ -20,20 +20,20 @@ from dpu_shared import node_report
 from tests import libyaml as yaml
 from tests.unit.operator.example_world import NOW, POOL
 from tests.unit.operator.plan.health import faults
-from tests.unit.operator.plan.health.faults import DPU, HOST, observed, patch_dpu, patch_host, record, world
+from tests.unit.operator.plan.health.faults import (
+    DPU,
+    HOST,
+    degraded_reason,
+    needs_link_flap,
+    observed,
+    own_network,
+    patch_dpu,
+    patch_host,
+    record,
+    world,
+)
 from tests.unit.operator.plan.partial.fleet_events import CORDON, at, note
 from tools.lab.cluster import mco_rules
-
-
-def degraded(seen):
-    found = seen.condition("Degraded")
-    return found.reason if found.status == "True" else ""
-
-
-def own_network(seen, host=HOST, dpu=DPU):
-    """The host has not been handed over, so the DPU's pod has waited for a long time."""
-    patch_host(seen, at("metadata labels", {DPU_HOST_LABEL: None}), host)
-    faults.pod_not_ready(seen, 60, dpu, initContainerStatuses=[{"name": "wait-for-mapping", "state": {"running": {}}}])
 
 
 def an_hour_later(seen):
@@ -66,7 +66,7 @@ def test_fault_has_evidence_and_remedy(fault, subject, expected):
     assert (found.cause.subject, found.needs_administrator) == (subject, True)
     assert expected in found.cause.message
     assert found.cause.remedy
-    assert degraded(seen)
+    assert degraded_reason(seen)
 
 
 @pytest.mark.parametrize(("fault", "subject", "_"), FAULTS[:-1])
@@ -90,14 +90,14 @@ def test_reboot_excuses_host_and_agent():
     found = record(seen)
     changing = {fact.subject for fact in found.facts if fact.state is State.CHANGING}
     assert changing == {"node", "configuration", "agent", "ovnkube", "host"}
-    assert (found.cause.subject, degraded(seen)) == ("node", "")
+    assert (found.cause.subject, degraded_reason(seen)) == ("node", "")
 
 
 @pytest.mark.parametrize(("minutes", "reason"), [(9, ""), (10, "HostNotReady")])
 def test_host_has_a_grace_period(minutes, reason):
     seen = world()
     patch_host(seen, faults.not_ready_for(minutes))
-    assert degraded(seen) == reason
+    assert degraded_reason(seen) == reason
     assert seen.plan().wake_at == NOW + dt.timedelta(minutes=4 if reason else 1)
 
 
@@ -137,10 +137,10 @@ def test_blocked_drain_precedes_the_degraded_daemon():
     faults.drained(seen)
     faults.degraded(seen)
     seen.infra_changes["gates_complete"] = False  # this world has no gate pods
-    assert (record(seen).cause.reason, degraded(seen)) == ("NodeDegraded", "NodeDegraded")
+    assert (record(seen).cause.reason, degraded_reason(seen)) == ("NodeDegraded", "NodeDegraded")
     seen.tenant = dataclasses.replace(seen.tenant, refusals={HOST: "A budget forbids it."})
     an_hour_later(seen)
-    assert (record(seen).cause.reason, degraded(seen)) == ("EvictionRefused", "EvictionRefused")
+    assert (record(seen).cause.reason, degraded_reason(seen)) == ("EvictionRefused", "EvictionRefused")
 
 
 @pytest.mark.parametrize(("node", "expected"), [(DPU, "SomePodsNotReady"), ("left-the-pool", "Ready")])
@@ -196,7 +196,7 @@ def test_host_without_dpu_has_a_record():
     seen.server.remove(Ref(NODE, None, DPU))
     faults.no_pod(seen)
     found = record(seen, HOST)
-    assert (found.dpu, found.cause.reason, degraded(seen)) == ("", "HostWithoutDpu", "HostWithoutDpu")
+    assert (found.dpu, found.cause.reason, degraded_reason(seen)) == ("", "HostWithoutDpu", "HostWithoutDpu")
     assert f"take-back --tenant-kubeconfig ADMIN {HOST}" in found.cause.remedy
     assert seen.config["status"]["state"] == "HostWithoutDpu"
     patch_host(seen, at("metadata labels", {DPU_HOST_LABEL: None}))
@@ -230,7 +230,7 @@ def test_host_with_its_own_network_is_not_a_fault(progress, expected):
     patch_host(seen, note(PROGRESS, progress))
     an_hour_later(seen)
     found = record(seen)
-    assert (found.host, found.state, degraded(seen)) == (HOST, State.WAITING, "")
+    assert (found.host, found.state, degraded_reason(seen)) == (HOST, State.WAITING, "")
     assert expected in found.fact(Subject.HOST).message
     assert seen.config["status"]["state"] == "WaitingForHandOver 2/3"
     assert seen.condition("Available").status == "True"
@@ -244,12 +244,7 @@ def test_first_installation_is_never_degraded():
         own_network(seen, f"dpu-host-{number}", f"dpu-{number}")
     an_hour_later(seen)
     patch_dpu(seen, faults.not_ready_for(2))
-    assert (degraded(seen), seen.plan().counts.unwell) == ("", {})
-
-
-def needs_link_flap(seen, dpu=DPU):
-    patch_dpu(seen, note(node_report.STATE, "RebootRequired"), dpu)
-    patch_dpu(seen, note(node_report.WAITS_FOR, "LinkFlap"), dpu)
+    assert (degraded_reason(seen), seen.plan().counts.unwell) == ("", {})
 
 
 @pytest.mark.parametrize("progress", [None, "HandingOver"])
@@ -259,7 +254,7 @@ def test_change_that_the_hand_over_applies_is_not_a_fault(progress):
     patch_host(seen, note(PROGRESS, progress))
     needs_link_flap(seen)
     an_hour_later(seen)
-    assert (seen.condition("HostsConfigured").reason, degraded(seen)) == ("WaitingForHandOver", "")
+    assert (seen.condition("HostsConfigured").reason, degraded_reason(seen)) == ("WaitingForHandOver", "")
     assert (seen.plan().counts.unwell, seen.plan().counts.agents["RebootRequired"]) == ({}, 1)
 
 
@@ -268,7 +263,7 @@ def test_change_for_a_served_host_requires_a_reboot():
     own_network(seen)
     needs_link_flap(seen)
     needs_link_flap(seen, "dpu-1")
-    assert (seen.condition("HostsConfigured").reason, degraded(seen)) == ("RebootRequired", "RebootRequired")
+    assert (seen.condition("HostsConfigured").reason, degraded_reason(seen)) == ("RebootRequired", "RebootRequired")
     assert list(seen.plan().counts.unwell) == ["dpu-1"]
 
 
@@ -276,7 +271,7 @@ def test_change_that_only_a_boot_applies_requires_a_reboot():
     seen = world()
     own_network(seen)
     patch_dpu(seen, note(node_report.STATE, "RebootRequired"))
-    assert degraded(seen) == "RebootRequired"
+    assert degraded_reason(seen) == "RebootRequired"
 
 
 @pytest.mark.parametrize(("minutes", "reason"), [(1, ""), (11, "SomePodsNotReady")])
@@ -285,7 +280,7 @@ def test_waiting_host_keeps_others_grace_period(minutes, reason):
     own_network(seen)
     an_hour_later(seen)
     faults.pod_not_ready(seen, minutes, "dpu-1")
-    assert bool(degraded(seen)) == bool(reason)
+    assert bool(degraded_reason(seen)) == bool(reason)
     assert observed(seen).troubles[0].moves == (not reason)
 
 
@@ -307,7 +302,7 @@ def test_interrupted_transition_names_the_command(mark, option, minutes, reason)
     label = "First cause" if reason else "In progress"
     assert f"{label}: Node {HOST} is half way through its {option}, and has no network." in lines
     assert f"{option} --tenant-kubeconfig ADMIN {HOST}` again" in lines
-    assert degraded(seen) == reason
+    assert degraded_reason(seen) == reason
 
 
 @pytest.mark.parametrize(
@@ -329,7 +324,7 @@ def test_unavailable_dpu_stalls_the_pool(patch, limit, stalled):
     seen.edit(POOL, lambda pool: pool["spec"].update(maxUnavailable=limit))
     patch_dpu(seen, at("metadata annotations", dict.fromkeys((mco_rules.CURRENT, mco_rules.DESIRED), "old")), "dpu-1")
     patch_dpu(seen, patch)
-    assert (degraded(seen) == "PoolStalled") == stalled
+    assert (degraded_reason(seen) == "PoolStalled") == stalled
     assert [each.needs_administrator for each in observed(seen).records] == [stalled, False, False]
     other = record(seen, "dpu-1").cause
     assert (other.state, f"{DPU} is" in other.message) == (State.WAITING if stalled else State.CHANGING, stalled)
@@ -348,7 +343,7 @@ def test_untrusted_server_names_the_dpus_kubeconfig():
         "dpu_permissions": DpuPermissions(untrusted="certificate verify failed"),
         "node_credential": seen.tenant.credential,
     }
-    assert degraded(seen) == "ServerNotTrusted"
+    assert degraded_reason(seen) == "ServerNotTrusted"
     assert "Secret tenant-1/for-dpus" in record(seen).fact(Subject.KUBECONFIG).message
 
 
@@ -416,7 +411,7 @@ def test_failed_verification_degrades_at_once(progress, reason):
     tenant = observed(seen)
     lines = "\n".join(text(tenant, tenant.records[0]))
     assert (f"First cause: Node {HOST} failed its verification (NodePort)." in lines) == bool(reason)
-    assert degraded(seen) == reason
+    assert degraded_reason(seen) == reason
 
 
 def silence_host(seen):

@@ -7,7 +7,7 @@ import pytest
 
 from tests.unit.operator.example_world import NOW, healthy
 from tests.unit.operator.plan.health.faults import record
-from tests.unit.operator.plan.maintenance.test_reboots import VF, pod
+from tests.unit.operator.plan.maintenance.rebooted_dpus import VF, pod
 
 HOST = "dpu-host-0"
 

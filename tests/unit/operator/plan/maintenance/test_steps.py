@@ -17,34 +17,9 @@ from dpu_operator.plan.maintenance.steps import AGENT_FORGETS, CORDONED_BEFORE
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
 from dpu_shared.node_report import HOST_DRAINED
 from tests.unit.operator.plan.maintenance.drain_simulation import DPUS, NAMESPACE, Simulation, host_name, node
+from tests.unit.operator.plan.maintenance.drain_stages import draining, emptied, iterate, returned
 
 HOST, DPU = Ref(NODE, None, "host-0"), Ref(NODE, None, "dpu-0")
-
-
-def draining(dpu="dpu-0", *, mco=False):
-    """Return a simulation in which a DPU's drain is waiting for its gate."""
-    world = Simulation()
-    for _ in range(2 + mco):
-        world.run_event("drain", dpu, int(mco))
-    return world
-
-
-def iterate(world):
-    """Run one iteration of the operator, and return its steps and their targets."""
-    todo = world.plan().steps
-    for step in todo:
-        world.do(step)
-    return [f"{type(step).__name__} {step.ref.name}" for step in todo]
-
-
-def emptied(*, mco=False):
-    """Return a simulation in which the host is held and empty, so its DPU may go down."""
-    world = draining(mco=mco)
-    for _ in range(3):
-        iterate(world)
-        world.run_event("kubelet", "dpu-0", 0)
-    assert world.plan().steps == ()
-    return world
 
 
 def notes(world, ref=HOST):
@@ -400,14 +375,6 @@ def test_pods_left_by_an_old_maintenance_are_evicted(phase):
     world.plan()
     (evicted,) = with_maintenances(world, maintained("an old one", phase))
     assert isinstance(evicted, Evict)
-
-
-def returned():
-    """Return a simulation in which the DPU serves again and its host is still held."""
-    world = emptied()
-    for event in ("drain", "drain", "ovnkube", "agent", "drain", "gates", "gates", "gates"):
-        world.run_event(event, "dpu-0", 1)
-    return world
 
 
 def test_our_maintenance_is_deleted_before_the_release():

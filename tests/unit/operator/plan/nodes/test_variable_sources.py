@@ -8,8 +8,8 @@ import pytest
 from dpu_operator.plan.nodes.variables import TenantNetwork, node_env
 from dpu_operator.plan.tenant.topology import Topology
 from tests.unit.exhaustive_cases import exhaustive_except
-from tests.unit.operator.plan.nodes.test_variables import MAPPING, env_in, render_env
-from tests.unit.operator.plan.ovnkube.test_scripts import Box, argv, central_box, option
+from tests.unit.operator.plan.nodes.rendered_variables import MAPPING, env_in, render_env
+from tests.unit.operator.plan.ovnkube.script_box import Box, argv, central_box, option
 from tests.unit.operator.plan.plan_inputs import central_tenant, example_infra, has_problem_and_hint, planned
 
 

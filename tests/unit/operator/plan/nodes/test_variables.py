@@ -14,11 +14,9 @@ from dpu_operator.model.kinds import CONFIG_MAP
 from dpu_operator.model.objects import HASH_ANNOTATION, Ref
 from dpu_operator.plan.nodes.mapping import Assignment, MappedNode, NodeMapping
 from dpu_operator.plan.nodes.variables import PERMITTED, TenantNetwork, assignments, containers, node_env
-from tests.unit.operator.plan.plan_inputs import ABSENT, example_infra, has_problem_and_hint, infra_with, seen
+from tests.unit.operator.plan.nodes.rendered_variables import MAPPING, env_in, render_env
+from tests.unit.operator.plan.plan_inputs import example_infra, has_problem_and_hint, seen
 
-MAPPING = NodeMapping(
-    {"dpu-0": MappedNode("dpu-host-0", "annotation"), "dpu-1": MappedNode("dpu-host-1", "annotation")}
-)
 GOOD = {
     "OVN_KUBE_LOG_LEVEL": "5",
     "OVN_LOG_LEVEL": "dbg",
@@ -28,14 +26,6 @@ GOOD = {
     "GATEWAY_VLANID": "4094",
     "GATEWAY_ROUTER_SUBNET": "192.0.2.0/24",
 }
-
-
-def render_env(**lines):
-    infra = example_infra()
-    text = "".join(f"{name}={value}\n" for name, value in lines.items())
-    overrides = seen({"data": {"dpu-0": text}}) if lines else ABSENT
-    found = node_env(infra_with(infra.config, env_overrides=overrides), MAPPING)
-    return found.config_map, found.problems
 
 
 def test_each_mapped_dpu_has_its_tenant_node():
@@ -238,12 +228,6 @@ def tenant_node(name, address):
 
 
 HOSTS = (tenant_node("dpu-host-0", "192.0.2.31"), tenant_node("dpu-host-1", "192.0.2.32"))
-
-
-def env_in(around, mapping=MAPPING, **texts):
-    infra = example_infra()
-    overrides = seen({"data": {dpu.replace("_", "-"): text for dpu, text in texts.items()}})
-    return node_env(infra_with(infra.config, env_overrides=overrides), mapping, around)
 
 
 @pytest.mark.parametrize(

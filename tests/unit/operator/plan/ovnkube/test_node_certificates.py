@@ -17,7 +17,7 @@ from dpu_shared.errors import UserError
 from dpu_shared.node_certificate import ERROR, ISSUED, REQUEST
 from tests.unit.operator.certificates import SUBJECT, annotate_dpu, annotate_secret, issue, request, world_with
 from tests.unit.operator.example_world import NOW, OPERAND, config_map, foreign, secret
-from tests.unit.operator.plan.pods.test_rollout_plan import pod
+from tests.unit.operator.plan.pods.ovnkube_pods import pod
 
 BOOTSTRAP = secret("ovnkube-node-bootstrap")
 OWN = request()

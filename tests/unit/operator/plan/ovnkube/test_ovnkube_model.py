@@ -5,7 +5,7 @@ import pytest
 from dpu_operator.model.clusters import TenantKey
 from tests.unit.operator.plan.ovnkube import release_tenants
 from tests.unit.operator.plan.ovnkube.ovnkube_model import BUILDS, BUILDS_BY_RELEASE, FLAGS, Start
-from tests.unit.operator.plan.ovnkube.test_scripts import Box
+from tests.unit.operator.plan.ovnkube.script_box import Box
 from tests.unit.operator.plan.plan_inputs import changed, example_infra, planned, with_kubeconfig, with_object
 
 pytestmark = pytest.mark.exhaustive

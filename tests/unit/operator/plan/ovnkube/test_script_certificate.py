@@ -13,8 +13,7 @@ from dpu_operator.plan.ovnkube.node_certificates import signing_request
 from tests.unit.docpages import ROOT
 from tests.unit.operator.certificates import DAY, issue, request, world_with
 from tests.unit.operator.example_world import NOW, secret
-from tests.unit.operator.plan.ovnkube.test_script_identity import IdentityBox
-from tests.unit.operator.plan.ovnkube.test_scripts import stop
+from tests.unit.operator.plan.ovnkube.script_box import IdentityBox, stop
 from tests.unit.operator.plan.plan_inputs import example_tenant
 from tests.unit.operator.plan.tenant.identities import decoded
 from tools.programs.waiting import eventually

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import MOUNT
 from tests.unit.exhaustive_cases import exhaustive_except
 from tests.unit.operator.hostile_kubeconfigs import CA, OTHER_CA, with_user
+from tests.unit.operator.plan.ovnkube.script_box import LINGER, Box, IdentityBox, argv, option, stop
 from tests.unit.operator.plan.ovnkube.tenant_api import TenantApi, serving
-from tests.unit.operator.plan.ovnkube.test_scripts import LINGER, Box, argv, option, stop
 from tests.unit.operator.plan.plan_inputs import at_release, example_tenant, planned, single_zone_tenant
-from tests.unit.operator.plan.tenant.identities import CERTIFICATE, decoded, infra_with, with_identity
+from tests.unit.operator.plan.tenant.identities import CERTIFICATE, infra_with
 from tools.programs.waiting import eventually
 
 TOPOLOGIES = {
@@ -22,44 +22,6 @@ TOPOLOGIES = {
     "single-zone 4.14": single_zone_tenant(),
 }
 SHOWS_NAMES = 'printf "%s %s %s\\n" names "$K8S_NODE" "$K8S_NODE_DPU" >>"$CALLS"'
-
-
-class IdentityBox(Box):
-    """The ovnkube container with the bootstrap Secret, whose files a test may change."""
-
-    def __init__(self, folder, tenant, text=None):
-        folder.mkdir(exist_ok=True)
-        plan = planned(with_identity(tenant), infra_with(text, ovnKubeImage="image"))
-        (name,) = {c["name"] for c in plan.pod["containers"]} & {"ovnkube-controller", "ovnkube-node"}
-        super().__init__(folder, plan, name)
-        self.bootstrap = folder / "bootstrap"
-        self.bootstrap.mkdir()
-        self.certs = self.etc_ovn / "ovnkube-node-certs"
-        self.written = folder / "bootstrap.kubeconfig"
-        self.mount_secret(text)
-
-    def mount_secret(self, text=None):
-        """Mount the Secret that is derived from this kubeconfig, as the kubelet would."""
-        secret = planned(with_identity(), infra_with(text, ovnKubeImage="image")).one("Secret", BOOTSTRAP)
-        self.mount(decoded(secret))
-
-    def mount(self, files):
-        for obsolete in (each for each in self.bootstrap.iterdir() if each.name not in files):
-            obsolete.unlink()
-        for key, value in files.items():
-            fresh = self.folder / f"{key}.new"
-            fresh.write_text(value, encoding="utf-8")
-            fresh.rename(self.bootstrap / key)  # atomically, as the kubelet does
-
-    def environment(self):
-        return super().environment() | {
-            "BOOTSTRAP_DIR": str(self.bootstrap),
-            "BOOTSTRAP_FILE": str(self.written),
-            "CERT_DIR": str(self.certs),
-            "ACCESS_TEST_SECONDS": "0",
-            "KUBECONFIG_FILE": str(self.bootstrap / "config"),
-            "RETRY_SECONDS": "0.1",
-        }
 
 
 @pytest.fixture

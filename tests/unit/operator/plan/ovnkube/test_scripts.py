@@ -3,11 +3,8 @@
 import os
 import signal
 import socketserver
-import subprocess
-import sys
 import threading
 import time
-from contextlib import suppress
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
@@ -16,6 +13,16 @@ import pytest
 from dpu_operator.plan.objects import scripts
 from dpu_operator.plan.pods import symptoms
 from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.plan.ovnkube.script_box import (
+    LINGER,
+    RECORDER,
+    RUN_FOREVER,
+    Box,
+    argv,
+    central_box,
+    option,
+    stop,
+)
 from tests.unit.operator.plan.plan_inputs import (
     at_release,
     central_tenant,
@@ -27,174 +34,12 @@ from tests.unit.operator.plan.plan_inputs import (
 from tools.lab import termination
 from tools.programs.waiting import eventually
 
-RECORDER = r"""#!/bin/bash
-# Writes one line for each call; behaves as its RULES file says, and ends at once otherwise.
-name=${0##*/}
-for flag in $REFUSED; do [[ "$name $*" == "ovnkube --$flag"*" --version" ]] && exit 1; done
-[[ "$name $*" == "ovnkube "*" --version" ]] && exit 0
-printf '%s' "$name" >>"$CALLS"
-printf ' %s' "$@" >>"$CALLS"
-printf '\n' >>"$CALLS"
-[[ "$name" == nft ]] && cat >>"$CALLS"
-[[ -r "$STUBS/$name.out" ]] && cat "$STUBS/$name.out"
-[[ -x "$STUBS/$name.run" ]] && exec "$STUBS/$name.run" "$@"
-[[ -r "$STUBS/$name.rc" ]] && exit "$(<"$STUBS/$name.rc")"
-exit 0
-"""
-PROGRAMS = (
-    "ovnkube ovs-vsctl ovsdb-tool iptables ip6tables nft ip "
-    "ovn-controller ovn-northd ovn-ctl ovn-nbctl ovn-sbctl ovn-appctl"
-)
-
-
-class Box:
-    """One container of a plan, with temporary folders in place of the DPU's."""
-
-    def __init__(self, folder, plan=None, container="ovnkube-controller"):
-        self.folder = folder
-        self.stubs = folder / "bin"
-        self.calls_file = folder / "calls"
-        self.env_dir = folder / "env"
-        self.run_ovn = folder / "run-ovn"
-        self.etc_ovn = folder / "etc-ovn"
-        self.scripts = folder / "scripts"
-        for path in (
-            self.stubs,
-            self.env_dir,
-            self.run_ovn,
-            self.etc_ovn,
-            self.scripts,
-            folder / "net",
-            folder / "log",
-        ):
-            path.mkdir()
-        for name, text in scripts().items():
-            (self.scripts / name).write_text(text, encoding="utf-8")
-        for name in PROGRAMS.split():
-            (self.stubs / name).write_text(RECORDER, encoding="utf-8")
-            (self.stubs / name).chmod(0o755)
-        (self.stubs / "python3").symlink_to(Path(sys.executable).resolve())
-        self.kubeconfig = folder / "kubeconfig"
-        self.kubeconfig.write_text("one", encoding="utf-8")
-        self.command, self.env = self._command_and_env(plan, container) if plan else ([], {})
-        self.refused = ()
-
-    def _command_and_env(self, plan, container):
-        spec = plan.container(container)
-        fields = {"spec.nodeName": "dpu-0", "metadata.name": "ovnkube-node-abcde", "status.hostIP": "198.51.100.31"}
-        env = {
-            e["name"]: e["value"] if "value" in e else fields[e["valueFrom"]["fieldRef"]["fieldPath"]]
-            for e in spec["env"]
-        }
-        args = [*spec["command"], *spec.get("args", [])]
-        assert args[1].startswith("/dpu-scripts/")
-        return [args[0], str(self.scripts / Path(args[1]).name), *args[2:]], env
-
-    def fake(self, program, out=None, *, rc=None, run=None):
-        if out is not None:
-            (self.stubs / f"{program}.out").write_text(out, encoding="utf-8")
-        if rc is not None:
-            (self.stubs / f"{program}.rc").write_text(str(rc), encoding="utf-8")
-        if run is not None:
-            path = self.stubs / f"{program}.run"
-            path.write_text(f"#!/bin/bash\n{run}\n", encoding="utf-8")
-            path.chmod(0o755)
-
-    def maps(self, tenant_node="dpu-host-0", **more):
-        lines = {"TENANT_K8S_NODE": tenant_node, **more}
-        fresh = self.env_dir / ".new"
-        fresh.write_text("".join(f"{k}={v}\n" for k, v in sorted(lines.items())), encoding="utf-8")
-        fresh.rename(self.env_dir / "dpu-0")  # atomically, as the kubelet does
-
-    def supervises(self, pid):
-        """Record a process as the container's program."""
-        (self.folder / "program.pid").write_text(f"{pid}\n", encoding="utf-8")
-
-    def environment(self):
-        return {
-            "K8S_NODE": "dpu-0",
-            "STOP_SECONDS": "0.3",
-            "METRICS_PORT": "1",
-            **self.env,
-            "PATH": f"{self.stubs}:{os.environ['PATH']}",
-            "STUBS": str(self.stubs),
-            "CALLS": str(self.calls_file),
-            "REFUSED": " ".join(self.refused),
-            "ENV_DIR": str(self.env_dir),
-            "RUN_OVN": str(self.run_ovn),
-            "ETC_OVN": str(self.etc_ovn),
-            "SYS_NET": str(self.folder / "net"),
-            "LOG_DIR": str(self.folder / "log"),
-            "WAITING": str(self.folder / "waiting"),
-            "TERMINATION_LOG": str(self.folder / "termination-log"),
-            "KUBECONFIG_FILE": str(self.kubeconfig),
-            "OVN_CTL": str(self.stubs / "ovn-ctl"),
-            "POLL_SECONDS": "0.1",
-        }
-
-    def start(self, *command):
-        return subprocess.Popen(
-            list(command) or self.command,
-            env=self.environment(),
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            start_new_session=True,
-        )
-
-    def run(self, *command):
-        process = self.start(*command)
-        try:
-            out, _ = process.communicate(timeout=60)
-        finally:
-            stop(process)
-        return process.returncode, out
-
-    def calls(self, program):
-        text = self.calls_file.read_text(encoding="utf-8") if self.calls_file.exists() else ""
-        return [line.split(" ")[1:] for line in text.splitlines() if line.split(" ")[0] == program]
-
-    def script(self, name, *arguments):
-        return ["/bin/bash", str(self.scripts / name), *arguments]
-
-
-def stop(process):
-    """Kill the process and all of its children, and return the output that has not been read."""
-    if process.stdout is None or process.stdout.closed:
-        return ""
-    with suppress(ProcessLookupError):
-        os.killpg(process.pid, signal.SIGKILL)
-    return process.communicate()[0]
-
 
 @pytest.fixture
 def interconnect(tmp_path):
     box = Box(tmp_path, planned())
     box.maps()
     return box
-
-
-def central_box(tmp_path, tenant, container="ovnkube-node"):
-    box = Box(tmp_path, planned(tenant, example_infra(ovnKubeImage="image")), container)
-    box.maps()
-    return box
-
-
-def argv(box):
-    code, out = box.run()
-    assert code == 0, out
-    (found,) = box.calls("ovnkube")
-    return found
-
-
-def option(args, name):
-    """Return a flag's value, given as `--flag value` or `--flag=value`."""
-    for word, following in zip(args, [*args[1:], ""], strict=True):
-        if word == name:
-            return following
-        if word.startswith(f"{name}="):
-            return word.partition("=")[2]
-    return ""
 
 
 def test_scripts_match_what_the_containers_use():
@@ -351,8 +196,6 @@ def test_without_a_tenant_node_it_waits_and_logs_why(interconnect):
     assert option(argv(interconnect), "--init-node") == "dpu-host-0"
 
 
-RUN_FOREVER = 'echo lingers >>"$CALLS"\nfor ((;;)); do sleep 0.05; done'
-LINGER = 'trap "echo stopped >>\\"$CALLS\\"; exit 0" TERM\n' + RUN_FOREVER
 IGNORE_SIGTERM = 'trap "" TERM\n' + RUN_FOREVER
 
 

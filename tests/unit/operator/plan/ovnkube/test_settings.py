@@ -12,7 +12,7 @@ from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.errors import UserError
 from tests.unit.operator.plan.plan_inputs import example_tenant
-from tests.unit.operator.plan.tenant.test_ovnkube_conf import NAMES, VALUES
+from tests.unit.operator.plan.tenant.conf_strategies import NAMES, VALUES
 
 ANNOTATIONS = {"networkoperator.openshift.io/default-masquerade-network-cidrs": "169.254.0.0/17,fd69::/112"}
 NETWORKS = "[default]\ncluster-subnets=10.128.0.0/14/23\n[kubernetes]\nservice-cidrs=172.30.0.0/16\n"

@@ -9,7 +9,7 @@ from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.operator.example_world import NOW, OPERAND, TREE, config_map, healthy
 from tests.unit.operator.plan.health import faults
-from tests.unit.operator.plan.health.test_records import own_network
+from tests.unit.operator.plan.health.faults import own_network
 
 
 def set_tenant(world, mtu, transport=""):

@@ -9,6 +9,7 @@ from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.model.planned import Apply, Truth
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 from tests.unit.operator.example_world import IMAGE, NOW, OPERAND, POOL, config_map, healthy
+from tests.unit.operator.plan.pods.ovnkube_pods import pod
 from tests.unit.operator.plan.tenant.identities import webhook
 
 OLD, NEW = "4.20.3", "4.21.0"
@@ -37,19 +38,6 @@ def upgraded():
     assert world.live(OPERAND)["metadata"]["annotations"][VERSION_ANNOTATION] == NEW
     assert world.plan().steps == ()
     return world
-
-
-def pod(dpu, *, age, ready=False, revision=""):
-    since = (NOW - dt.timedelta(seconds=age)).isoformat().replace("+00:00", "Z")
-    labels = {"pod-template-generation": revision} if revision else {}
-    return {
-        "metadata": {"name": f"pod-{dpu}", "creationTimestamp": since, "labels": labels},
-        "spec": {"nodeName": dpu},
-        "status": {
-            "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": since}],
-            "containerStatuses": [{"name": "ovnkube-controller", "ready": ready, "state": {"running": {}}}],
-        },
-    }
 
 
 def test_downgrade_rolls_no_pod_before_the_control_plane():

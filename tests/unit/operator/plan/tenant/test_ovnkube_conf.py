@@ -6,11 +6,8 @@ from hypothesis import strategies as st
 
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_shared.errors import UserError
+from tests.unit.operator.plan.tenant.conf_strategies import NAMES, VALUES
 
-NAMES = st.text("abmtu019-", min_size=1, max_size=8).map("k{}".format)
-VALUES = st.text(
-    st.characters(min_codepoint=0x20, max_codepoint=0x24F, exclude_characters="\x7f"), max_size=40
-) | st.sampled_from(["", " ", "#", '"', "\\", 'a\\"b', "x;y", "tab\there", "  spaced  "])
 SECTIONS = st.dictionaries(NAMES, st.dictionaries(NAMES, VALUES, min_size=1, max_size=4), min_size=1, max_size=3)
 
 

@@ -7,8 +7,8 @@ from dpu_operator.kube.client import ApiError
 from dpu_operator.model.kinds import NAMESPACE, NODE, SECRET, SRIOV_CONFIG
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from tests.unit.operator.checklist import checklist
+from tests.unit.operator.cli_runner import run
 from tests.unit.operator.operator_stage import kubeconfig
-from tests.unit.operator.test_cli import run
 
 
 @pytest.fixture

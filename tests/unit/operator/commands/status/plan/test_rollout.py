@@ -7,8 +7,8 @@ from dpu_operator.commands.status.plan import verdict
 from dpu_operator.model.health import Subject
 from dpu_operator.plan.nodes.host_label import FAILED_CHECKS, FAILURE, MOVED_BY, PROGRESS
 from dpu_shared.errors import UserError
+from tests.unit.operator.commands.status.status_rig import patch_host, run_status
 from tests.unit.operator.commands.status.tenant_changes import HOST, SPACE, Site
-from tests.unit.operator.commands.status.test_status import patch_host, run_status
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from dpu_operator.model.clusters import LinkState
 from dpu_shared.node_report import State as Agent
 from tests.unit.operator.commands.gather import summaries
 from tests.unit.operator.example_world import NOW
-from tests.unit.operator.plan.conditions.test_transitions import TRANSITIONS, expiring
+from tests.unit.operator.plan.conditions.condition_changes import TRANSITIONS, expiring
 from tests.unit.operator.plan.health.faults import node_away, world
 
 

@@ -4,9 +4,8 @@ import pytest
 
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, MACHINE_CONFIG, MACHINE_OS_BUILD, MACHINE_OS_CONFIG
 from dpu_operator.model.objects import ref_of
+from tests.unit.operator.hosts.check_findings import DEAD_NODE_PORT, findings
 from tests.unit.operator.hosts.hand_over_world import HOST, SHOP, pod
-from tests.unit.operator.hosts.plan.checks.test_preflight import findings
-from tests.unit.operator.hosts.test_verified_rollout import DEAD_NODE_PORT
 from tests.unit.operator.hosts.unprepared_clusters import HOSTS, obj
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.hosts import workers

@@ -26,9 +26,10 @@ from dpu_shared.card_report import CardReport
 from dpu_shared.node_report import State
 from tests.unit.card_telemetry import settings
 from tests.unit.exhaustive_cases import exhaustive_except
+from tests.unit.operator.cli_runner import CONFIG as RESOURCE_FILE
+from tests.unit.operator.hosts.check_findings import FORBIDDEN, findings
 from tests.unit.operator.hosts.hand_over_world import DPU, HOST, gateway, mac_of, pod
 from tests.unit.operator.hosts.unprepared_clusters import HOSTS, obj, port
-from tests.unit.operator.test_cli import CONFIG as RESOURCE_FILE
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import neighbours, sriov_operator, workers
 
@@ -113,7 +114,6 @@ def cordoned_member(world):
     world.spec(HOSTS[1], unschedulable=True)
 
 
-FORBIDDEN = ApiError(403, "Forbidden", "forbidden")
 DENIED = ApiError(403, "Forbidden", 'admission webhook "node" denied the request: not allowed to set')
 VLAN = {"name": "vlan7", "vlan": {"base-iface": workers.PORT, "id": 7}}
 FAILURES = {
@@ -250,11 +250,6 @@ WARNINGS = {
         "The pods of shop/agent tolerate the taint and will get no network",
     ),
 }
-
-
-def findings(command, way="hand-over"):
-    report = json.loads(command(way, HOST, "--dry-run", "-o", "json").out)
-    return [(check["result"], check["message"]) for check in report["checks"] if check["result"] != "ok"]
 
 
 @pytest.mark.parametrize("case", FAILURES)

@@ -7,8 +7,8 @@ import pytest
 from dpu_operator.model.kinds import CONFIG_MAP, NODE
 from dpu_operator.model.objects import Ref
 from dpu_shared.underlay_report import ADDRESS_LIMIT, Attachment, DpuAddress, UnderlayReport
+from tests.unit.operator.hosts.check_findings import FORBIDDEN, findings
 from tests.unit.operator.hosts.hand_over_world import DPU, HOST, gateway, mac_of
-from tests.unit.operator.hosts.plan.checks.test_preflight import FORBIDDEN, findings
 from tests.unit.operator.hosts.unprepared_clusters import obj
 from tools.lab.hosts import workers
 
