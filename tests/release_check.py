@@ -1,7 +1,7 @@
 """`make release-check`: run everything that a release needs, in parts.
 
 Each result is saved with the hash of the committed files. Another run repeats only the test modules that have not
-passed, or that use an edited test module. Any other commit starts again. No test gets a second try within a run, and
+passed, or that were edited. Any other commit starts again. No test gets a second try within a run, and
 the report names each module that failed and later passed unchanged. Each part has its own files, so runs with different
 parts can overlap.
 """
@@ -17,7 +17,6 @@ import sys
 import time
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from unittest import mock
 from xml.etree import ElementTree as ET
 
@@ -114,27 +113,14 @@ def _folder_for_results():
 
 
 def _module_hashes(part):
-    """Return a hash for each of a part's test modules. It covers the test modules that it or any helper may import."""
+    """Return a hash for each of a part's test modules. Its own content is enough, because none imports another."""
     files = {path: content for path, content in _committed().items() if path.endswith(".py")}
     modules = [path for path in files if _is_test(path)]
     if part.reads_every_test:
         return dict.fromkeys(modules, _hash(files))
-    imported = {path: _imported(path, modules) for path in files}
-    by_helpers = [module for path in files if not _is_test(path) for module in imported[path]]
-
-    def hash_of(module):
-        reached = [module, *by_helpers]
-        for importer in reached:  # the list grows
-            reached += [path for path in imported[importer] if path not in reached]
-        return _hash([bool(os.environ.get(part.uses)), *(files[path] for path in reached)])
-
-    return {path: hash_of(path) for path in modules if path.startswith(tuple(part.phase.tests.split()))}
-
-
-def _imported(importer, modules):
-    imports = re.findall(r"^ *(?:from|import) tests\b(?:.*\([^)]*|.*)", Path(importer).read_text(), re.MULTILINE)
-    names = tuple(f"/{name}.py" for name in re.findall(r"\btest_\w+", " ".join(imports)))
-    return [path for path in modules if path.endswith(names)]
+    selected = [path for path in modules if path.startswith(tuple(part.phase.tests.split()))]
+    has_variable = bool(os.environ.get(part.uses))
+    return {path: _hash([has_variable, files[path]]) for path in selected}
 
 
 def _is_test(path):

@@ -80,19 +80,13 @@ def test_new_commit_starts_again(check):
     [
         ("a/test_own.py", "a lint"),
         ("b/test_own_too.py", "b lint"),
-        ("b/test_imported.py", "a b lint"),
-        ("c/test_imported_in_turn.py", "a b lint"),
-        ("c/test_imported_by_helper.py", "a b lint"),
         ("c/test_unused.py", "lint"),
         ("c/test_new.py", "a b lint"),
         ("c/helper.py", "a b lint"),
     ],
 )
 def test_edited_test_repeats_the_parts_that_use_it(check, monkeypatch, edited, repeated):
-    commit("tests/a/test_own.py", "from tests.b.test_imported import name")
-    commit("tests/b/test_imported.py", "from tests.c import (\n    test_imported_in_turn,\n)")
-    commit("tests/c/helper.py", "import tests.c.test_imported_by_helper")
-    for name in ("b/test_own_too", "c/test_imported_in_turn", "c/test_imported_by_helper", "c/test_unused"):
+    for name in ("a/test_own", "b/test_own_too", "c/test_unused", "c/helper"):
         commit(f"tests/{name}.py")
     parts = *(Part(Phase(name, tests=f"-n 2 tests/{name}")) for name in "ab"), part("lint", reads_every_test=True)
     ran = []
