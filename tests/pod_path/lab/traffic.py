@@ -64,14 +64,22 @@ def uninterrupted(site):
     failures = []
 
     def try_paths():
-        # On a busy machine, the datapath in user space can miss one connection's timeout of a second.
-        if broken_paths(site) and (broken := broken_paths(site)):
+        if broken := _confirmed_failures(site):
             failures.append((time.strftime("%X"), broken))
 
     with repeating(try_paths, 1):
         yield
     assert not failures, failures
     assert server(site, ON_HOST)["metadata"]["uid"] == before
+
+
+def _confirmed_failures(site):
+    """Return the broken paths if two rounds in a row have some.
+
+    On a busy machine, the datapath in user space can miss one connection's timeout of a second.
+    """
+    first_round = broken_paths(site)
+    return broken_paths(site) if first_round else {}
 
 
 def broken_paths(site):

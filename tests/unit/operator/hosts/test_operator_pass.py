@@ -109,7 +109,8 @@ async def test_missing_permission_starts_no_host(world, operator):
 
 async def test_rejected_start_is_tried_again(world, operator):
     denied = ApiError(422, "Invalid", "denied by policy")
-    await operator.until(lambda: operator.hosts.update(names=[FIRST]) or HOST_LABEL in world.labels())
+    operator.hosts["names"] = [FIRST]
+    await operator.until(lambda: HOST_LABEL in world.labels())
     world.tenant.refuse = lambda verb, ref: denied if (verb, ref.name) == ("patch", FIRST) else None
     await operator.until(lambda: "denied by policy" in operator.pending()[FIRST])
     world.tenant.repair()
@@ -129,7 +130,8 @@ async def test_step_that_waits_for_an_administrator_is_blocked(world, operator):
     def reasons():
         return [each["reason"] for each in operator.status["pending"]]
 
-    await operator.until(lambda: operator.hosts.update(names=[FIRST]) or world.states()[0] == MOVING)
+    operator.hosts["names"] = [FIRST]
+    await operator.until(lambda: world.states()[0] == MOVING)
     assert reasons() == ["HandingOver"]
     bare = pod("bare", owner=None)
     world.tenant.put(bare)

@@ -71,11 +71,12 @@ def test_unmodified_tenant_is_fully_served(plan):
     assert plan.mapping.problems == {}
 
 
+@pytest.mark.parametrize("folder", fixture_folders(), ids=lambda path: path.name)
 def test_every_cluster_wide_setting_reaches_the_dpu(folder, plan):
+    """Each external tenant comes with the flags that its own ovnkube gets. The shipped example has no such record."""
     file = folder / "_expected-flags.json"
-    if not file.exists():
-        return
     flags = json.loads(file.read_text(encoding="utf-8"))["ovnkube-node"]["ovnkubeArgs"]
+    assert flags
     settings = ovnkube_conf.values(
         ovnkube_conf.parse(plan.one("ConfigMap", "ovnkube-config-dpu")["data"]["ovnkube.conf"])
     )
