@@ -1,5 +1,6 @@
 """Object references, and the labels, annotations and selectors that several packages use."""
 
+import re
 from dataclasses import dataclass
 
 from dpu_operator.model.fields import name_of, text_at
@@ -32,6 +33,9 @@ TAINTED_BY = "dpu.openshift.io/tainted-by"
 """On a host with those taints: `<namespace>/<name>` of the OVNKubeConfig that removes them."""
 POD_FUNCTIONS = "openshift.io/podvf"
 """The resource by which a host offers virtual functions to its pods."""
+NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
+NODE_ENV = "ovnkube-node-env"
+"""The ConfigMap with the variables and the binding of each DPU."""
 MELLANOX = "15b3"
 BLUEFIELDS = ("a2d6", "a2dc")
 """PCI devices: BlueField-2 and -3, as their hosts see them."""

@@ -325,6 +325,8 @@ class Reason(enum.StrEnum):
     TENANT_NODE_BOUND = ("TenantNodeBound", Course.PERSISTENT,
         "a DPU claims another host than the one that it has served, or the host of another DPU",
         "correct the mapping, or [confirm it](dpu-credentials.md#give-a-dpu-another-host)")
+    BINDINGS_UNREADABLE = ("BindingsUnreadable", Course.PERSISTENT, "the record of each DPU's host is not valid",
+        "check who has changed it, and [restore it](dpu-credentials.md#where-the-bindings-are-stored)")
     MAC_ADDRESS_AMBIGUOUS = ("MacAddressAmbiguous", Course.PERSISTENT,
         "several tenant nodes have the MAC addresses of a DPU's host, or several DPUs report them",
         "annotate the DPU's Node with the right tenant node")

@@ -31,11 +31,12 @@ from dpu_operator.model.kinds import (
     Kind,
     Obj,
 )
-from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.model.objects import NODE_ENV, SRIOV_NAMESPACE, Ref
+from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe import clusters
 from dpu_operator.observe.bluefield_cards import card_state
 from dpu_operator.observe.clusters import Listing, Source
-from dpu_operator.observe.once import listed, seen
+from dpu_operator.observe.once import find, listed, seen
 from dpu_operator.observe.registries import PULL_SECRET
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.scope import (
@@ -52,6 +53,7 @@ from dpu_operator.observe.scope import (
 )
 from dpu_operator.plan import cluster_identity
 from dpu_operator.plan.node_index import indexed
+from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
 from dpu_shared.errors import UserError
 
 OPERATOR = "dpu-network-operator"
@@ -98,6 +100,23 @@ async def infra_for_checks(cluster: Cluster, config: Obj) -> InfraCluster:
             pods = await listed(cluster, ref, fields=fields)
             source[ref] = pods.reduced(placed_pod)
     return await infra_of_resource(cluster, source, config, now=cluster.now())
+
+
+async def infra_for_mapping(cluster: Cluster, config: Obj) -> InfraCluster:
+    """Read only what determines each DPU's host. A missing permission raises an ApiError."""
+    space = config["metadata"]["namespace"]
+    pool_ref = Ref(MACHINE_CONFIG_POOL, None, ResourceSpec.of(config).pool_name)
+    pool = await find(cluster, pool_ref)
+    nodes, _ = await cluster.list(NODE)
+    config_maps = [await find(cluster, Ref(CONFIG_MAP, space, name)) for name in (ENV_OVERRIDES, NODE_ENV)]
+
+    source: Source = defaultdict(Listing)
+    source[pool_ref] = Listing((pool,) if pool else (), Visibility.PRESENT)
+    source[_NODES] = Listing(tuple(nodes), Visibility.PRESENT)
+    source[Ref(CONFIG_MAP, space, "")] = Listing(tuple(filter(None, config_maps)), Visibility.PRESENT)
+    # Clusters other than OpenShift have no MachineConfigPools.
+    kind = MACHINE_CONFIG if pool else DAEMON_SET
+    return clusters.infra_cluster(source, config, others=(), delivery=kind, now=cluster.now())
 
 
 async def cluster_wide(cluster: Cluster) -> Source:

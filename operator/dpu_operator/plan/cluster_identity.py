@@ -13,7 +13,7 @@ from dpu_operator.model.fields import map_at, name_of, text_at, uid_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.node_index import indexed
-from dpu_operator.plan.nodes.variables import assignments, node_env_ref
+from dpu_operator.plan.nodes.variables import current_assignments
 
 ACCEPT_ANNOTATION = "dpu.openshift.io/accept-tenant"
 """On an OVNKubeConfig: the ID of a cluster that may replace its tenant."""
@@ -49,7 +49,7 @@ def accepting(config: Obj, new_id: str) -> Obj:
 
 def served_hosts(infra: InfraCluster) -> list[str]:
     """Return the hosts that the resource's DPUs serve now."""
-    return sorted({each.tenant_node for each in assignments(infra.live.get(node_env_ref(infra.namespace))).values()})
+    return sorted({each.tenant_node for each in current_assignments(infra).values()})
 
 
 def infra_itself(tenant: TenantCluster, infra: InfraCluster) -> str:

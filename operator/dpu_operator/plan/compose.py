@@ -81,7 +81,7 @@ def with_layout(
     wanted = rolling.wanted
     host = infra.spec.host_config
     maintenance = host_drains.evaluate(
-        infra, tenant, members=members, mapped=mapped, current=layout.current, host=host, services=services
+        infra, tenant, members=members, mapped=mapped, current=layout.mapping.current, host=host, services=services
     )
     rebooted = reboots.evaluate(
         infra, tenant, members=members, mapped=mapped, config_hash=host.config_hash(), release=detection.version

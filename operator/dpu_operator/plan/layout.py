@@ -5,10 +5,9 @@ unchanged. The exceptions are `remapping` and `mtu_held`, during which every pla
 """
 
 import dataclasses
-from collections.abc import Mapping
 from dataclasses import dataclass
 
-from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, TenantCluster, Visibility
+from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, TenantCluster
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.image_references import LookupNeeded
 from dpu_operator.model.kinds import Obj
@@ -25,11 +24,11 @@ from dpu_operator.plan.nodes import spare_nodes
 from dpu_operator.plan.nodes.events import node_notes
 from dpu_operator.plan.nodes.host_label import has_hosts
 from dpu_operator.plan.nodes.mac_addresses import reported
-from dpu_operator.plan.nodes.mapping import Assignment, NodeMapping, map_nodes
-from dpu_operator.plan.nodes.variables import assignments, bindings, containers, node_env_ref
+from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref, lookups_for
 from dpu_operator.plan.ovnkube.namespace_objects import Desired, desired_objects
 from dpu_operator.plan.pods import pace, rollout, underlay
+from dpu_operator.plan.pool_mapping import map_pool
 from dpu_operator.plan.tenant.topology import Detection, detect
 
 
@@ -46,8 +45,6 @@ class Layout:
     mapping: NodeMapping
     hosts_without_dpu: tuple[str, ...]
     dependent_hosts: tuple[str, ...] | None
-    current: Mapping[str, Assignment]
-    """The tenant node of each DPU, as ConfigMap ovnkube-node-env currently has it."""
     remapping: bool
     """Whether a DPU's new tenant node is unwritten, or a pod still serves the old one. Only then do pods matter."""
     mtu_held: bool
@@ -66,12 +63,7 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     """Compute the mapping, the image and the objects. Read only what `partial.layout_inputs` compares."""
     members = pool_state.members(infra.pool.object, infra.nodes)
     detection = detect(tenant, last_known=text_at(infra.config, "status", "topology"))
-    current = assignments(infra.live.get(node_env_ref(infra.namespace)))
-    mapping = map_nodes(
-        members, tenant=tenant, env_overrides=infra.env_overrides, current=current, by_operator=infra.spec.has_hosts,
-        containers=containers(infra.pods) if infra.pods_visibility is Visibility.PRESENT else None,
-        bound=bindings(infra),
-    )  # fmt: skip
+    mapping = map_pool(infra, tenant)
     following = rollout.follow(tenant, detection, rollout.running_release(operand(infra)))
     lookups = lookups_for(infra)
     image = choose(infra, tenant, dataclasses.replace(detection, version=following.release), members, lookups)
@@ -95,10 +87,9 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         mapping=mapping,
         hosts_without_dpu=without_dpu,
         dependent_hosts=dependent_hosts.find(infra, tenant, mapping, without_dpu),
-        current=current,
-        remapping=bool(mapping.changing) or mapping.assignments != current,
+        remapping=bool(mapping.changing) or mapping.assignments != mapping.current,
         mtu_held=mtu_hold is not None,
-        node_notes=node_notes(members, mapping, current),
+        node_notes=node_notes(members, mapping, mapping.current),
         required_permissions=tenant_credentials_valid.required_permissions(wanted.identity.method, mapping, tenant),
         lookups_needed=lookups.needed if detection.supported else (),
         has_hosts=has_hosts(tenant),

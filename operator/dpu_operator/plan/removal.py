@@ -25,7 +25,7 @@ from dpu_operator.plan.maintenance import host_drains, taints
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.cases import held_for
 from dpu_operator.plan.nodes.host_label import has_hosts
-from dpu_operator.plan.nodes.variables import assignments, node_env_ref
+from dpu_operator.plan.nodes.variables import current_assignments
 from dpu_operator.plan.ovnkube.tenant_copies import copy_problem, copy_ref, required
 from dpu_operator.plan.tenant.topology import detect
 
@@ -63,7 +63,7 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
     topology = detect(tenant, last_known=text_at(infra.config, "status", "topology")).topology
     copied = required(topology) if topology else ()
     members = pool_state.members(infra.pool.object, infra.nodes)
-    current = assignments(infra.live.get(node_env_ref(infra.namespace)))
+    current = current_assignments(infra)
     host = infra.spec.host_config
     dpus = {current[dpu].tenant_node: dpu for dpu in map(name_of, members) if dpu in current}
     without_dpu = hosts.without_dpu(infra, tenant, dpus)

@@ -17,7 +17,8 @@ from dpu_operator.model.kinds import NODE, POD, Obj
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
+from dpu_operator.plan.nodes.bindings import read_bindings
+from dpu_operator.plan.nodes.variables import current_assignments
 from dpu_operator.plan.ovnkube.node_certificates import LIFETIME
 from dpu_operator.plan.tenant import dpu_role
 from dpu_operator.plan.tenant.token_renewal import ACCOUNTS
@@ -48,8 +49,9 @@ def hosts_of(dpus: Collection[str], infra: InfraCluster) -> set[str]:
 
 
 def _hosts(infra: InfraCluster) -> dict[str, str]:
-    current = assignments(infra.live.get(node_env_ref(infra.namespace)))
-    return {dpu: each.tenant_node for dpu, each in current.items()} | bindings(infra)
+    current = current_assignments(infra)
+    served = {dpu: each.tenant_node for dpu, each in current.items()}
+    return {**served, **read_bindings(infra).hosts}
 
 
 def deny_renewals(

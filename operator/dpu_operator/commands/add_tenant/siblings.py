@@ -8,7 +8,7 @@ from dpu_operator.hosts.plan.discovery import serving_dpus
 from dpu_operator.kube.addresses import server_url
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.nodes.variables import assignments, node_env_ref
+from dpu_operator.plan.nodes.variables import current_assignments
 from dpu_operator.plan.tenant.token_renewal import ACCOUNTS
 
 
@@ -17,7 +17,7 @@ def served_hosts(siblings: Iterable[InfraCluster]) -> dict[str, str]:
     return {
         assignment.tenant_node: sibling.owner
         for sibling in siblings
-        for assignment in assignments(sibling.live.get(node_env_ref(sibling.namespace))).values()
+        for assignment in current_assignments(sibling).values()
     }
 
 

@@ -1,7 +1,6 @@
 """The entry point of `dpu-operator tenant-rbac`: determine the tenant's release and nodes, and print the objects."""
 
 import asyncio
-import re
 from collections.abc import Collection
 from pathlib import Path
 
@@ -14,26 +13,25 @@ from dpu_operator.commands.tenant_rbac.rbac_objects import NodeRole, Purpose
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
-from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
+from dpu_operator.model.clusters import UNSEEN_TENANT, TenantKey
 from dpu_operator.model.fields import name_of, text_at
-from dpu_operator.model.kinds import CONFIG_MAP, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, Obj
-from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.model.kinds import Obj
+from dpu_operator.model.objects import NODE_NAME, SRIOV_NAMESPACE, ref_of
 from dpu_operator.model.prose import listed
 from dpu_operator.model.spec import ResourceSpec
+from dpu_operator.observe import snapshot
 from dpu_operator.observe.once import find
 from dpu_operator.observe.scope import REQUIRED
 from dpu_operator.plan.compose import OPTIONAL_OBJECTS
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.mapping import map_nodes
-from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABLE, override_variables
-from dpu_operator.plan.nodes.variables import NODE_ENV, assignments
+from dpu_operator.plan.nodes.overrides import TENANT_NODE_VARIABLE, override_variables
 from dpu_operator.plan.ovnkube.tenant_copies import required
+from dpu_operator.plan.pool_mapping import map_pool
 from dpu_operator.plan.tenant import node_identity as identity
 from dpu_operator.plan.tenant.topology import SUPPORT, Topology, minor_of
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
-_NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _POLICIES_SINCE = (4, 17)
 """The first release with ValidatingAdmissionPolicies (Kubernetes 1.30)."""
 
@@ -43,7 +41,7 @@ def main(options: RbacOptions) -> int:
     config = load_config(Path(options.filename))
     nodes = set(options.node or ())
     for name in nodes:
-        if not _NODE_NAME.fullmatch(name):
+        if not NODE_NAME.fullmatch(name):
             raise UserError(
                 f"{name[:60]!r} is not a valid node name.", "Use a name from `kubectl get nodes` in the tenant."
             )
@@ -143,20 +141,15 @@ async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str], set[s
         UserError: the cluster is unreachable or rejects a request.
 
     """
-    namespace = config["metadata"]["namespace"]
-    name = config["metadata"]["name"]
-    pool = ResourceSpec.of(config).pool_name
     with user_errors(access, "read nodes, machineconfigpools and the resource's namespace"):
         async with Cluster(access) as cluster:
-            live = await find(cluster, Ref(OVN_KUBE_CONFIG, namespace, name))
-            # Clusters other than OpenShift have no MachineConfigPools.
-            group = await find(cluster, Ref(MACHINE_CONFIG_POOL, None, pool)) or pool_state.of_role(pool)
-            members = pool_state.members(group, tuple((await cluster.list(NODE))[0]))
-            overrides = await find(cluster, Ref(CONFIG_MAP, namespace, ENV_OVERRIDES))
-            now = assignments(await find(cluster, Ref(CONFIG_MAP, namespace, NODE_ENV)))
-    seen = Seen(Visibility.PRESENT if overrides else Visibility.ABSENT, overrides)
-    mapped = map_nodes(members, tenant=UNSEEN_TENANT, env_overrides=seen, current=now).entries.values()
-    status = {"status": live["status"]} if live and "status" in live else {}
-    named = {override_variables(overrides, name_of(dpu)).get(TENANT_NODE_VARIABLE) for dpu in members}
-    claimed = {entry.tenant_node for entry in mapped}
-    return {**config, **status}, {entry.tenant_node for entry in now.values()} | (claimed & named), claimed
+            live = await find(cluster, ref_of(config))
+            infra = await snapshot.infra_for_mapping(cluster, config)
+    if live and "status" in live:
+        config = {**config, "status": live["status"]}
+    mapping = map_pool(infra, UNSEEN_TENANT)
+    members = pool_state.members(infra.pool.object, infra.nodes)
+    named = {override_variables(infra.env_overrides.object, name_of(dpu)).get(TENANT_NODE_VARIABLE) for dpu in members}
+    served = {assignment.tenant_node for assignment in mapping.current.values()}
+    claimed = set(mapping.tenant_nodes.values())
+    return config, served | (claimed & named), claimed

@@ -9,8 +9,7 @@ from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.mapping import map_nodes
-from dpu_operator.plan.nodes.variables import bindings
+from dpu_operator.plan.pool_mapping import map_pool
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,9 +34,7 @@ def find_hosts(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, 
             f"The pool {pool} has no DPU in the infra cluster.", "See `dpu-operator check -f FILE`."
         )
         return (), (empty_pool,)
-    mapping = map_nodes(
-        tuple(dpus.values()), tenant=_labelled(tenant), env_overrides=infra.env_overrides, bound=bindings(infra)
-    )
+    mapping = map_pool(infra, _labelled(tenant))
     if mapping.unknown:
         return (), (host_problem("The tenant's nodes can't be read.", "Use the kubeconfig of its administrator."),)
     nodes = {name_of(node): node for node in tenant.nodes}

@@ -28,6 +28,8 @@ def condition(infra: InfraCluster, facts: Mapping[str, Fact], mapping: NodeMappi
     if infra.nodes_visibility is not Visibility.PRESENT or not infra.pool.settled:
         message = "The nodes have not been listed yet. Wait a moment."
         return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_OBSERVED_YET, message)
+    if unreadable := mapping.bindings.problem:
+        return Condition(TYPE, Truth.FALSE, unreadable.reason, unreadable.message)
     if mapping.unknown:
         return Condition(TYPE, Truth.UNKNOWN, Reason.TENANT_NODES_UNKNOWN, mapping.unknown)
     problems = {dpu: fact for dpu, fact in facts.items() if fact.state is not State.HEALTHY}

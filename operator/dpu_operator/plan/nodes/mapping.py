@@ -4,7 +4,6 @@ The annotation on the DPU's Node has priority, then ConfigMap env-overrides, the
 forge the first and the last. So a DPU with certificates is bound to its first host, and only env-overrides moves it.
 """
 
-import re
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -13,12 +12,13 @@ from functools import cached_property
 from dpu_operator.model.clusters import Evaluated, Seen, TenantCluster, Visibility
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
+from dpu_operator.model.objects import NODE_NAME, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes import mac_addresses
+from dpu_operator.plan.nodes.bindings import UNBOUND, Bindings
 from dpu_operator.plan.nodes.host_label import HandOver, dpu_host_label
 from dpu_operator.plan.nodes.mac_addresses import MacMatch
 from dpu_operator.plan.nodes.overrides import (
@@ -36,8 +36,6 @@ LABEL_LIMIT = 317
 """Characters of the key, and of each value, of the label that selects DPU hosts: the longest key in Kubernetes."""
 LABEL_VALUE_LIMIT = 50
 """Values that the tenant may accept for that label. Real tenants have at most one."""
-
-_NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +68,8 @@ class NodeMapping:
     `entries` has the mapped DPUs, and `problems` explains the others. `unknown` is a message while the tenant's nodes
     cannot be read; the entries are then unchecked. `remarks` are warnings about mapped DPUs, and `changing` has those
     whose pod still serves another node. `assignments` is what to write to ovnkube-node-env. `rejected` is the tenant
-    node that was named or found for each DPU that cannot serve it.
+    node that was named or found for each DPU that cannot serve it. `current` and `bindings` are what
+    ovnkube-node-env had when the mapping was made.
     """
 
     entries: Mapping[str, MappedNode] = field(default_factory=dict)
@@ -80,6 +79,8 @@ class NodeMapping:
     changing: Mapping[str, Problem] = field(default_factory=dict)
     assignments: Mapping[str, Assignment] = field(default_factory=dict)
     rejected: Mapping[str, str] = field(default_factory=dict)
+    current: Mapping[str, Assignment] = field(default_factory=dict)
+    bindings: Bindings = UNBOUND
 
     @cached_property
     def tenant_nodes(self) -> dict[str, str]:
@@ -113,20 +114,19 @@ def map_nodes(
     env_overrides: Seen,
     current: Mapping[str, Assignment] | None = None,
     containers: Mapping[str, str] | None = None,
-    bound: Mapping[str, str] | None = None,
+    bindings: Bindings = UNBOUND,
     by_operator: bool = False,
 ) -> NodeMapping:
-    """Map every DPU of the pool.
+    """Map these DPUs. Call `plan.pool_mapping.map_pool` instead, which supplies all inputs.
 
-    `current` is the previous mapping. If two DPUs claim one tenant node, the one that already
-    has it keeps it. `containers` has the ID of the running ovnkube container on each DPU, or is None if the pods have
-    not been listed. `bound` has the host of each bound DPU. `by_operator` is whether the resource has `spec.hosts`,
-    which changes a remedy.
+    `current` is the previous mapping. If two DPUs claim one tenant node, the one that already has it keeps it.
+    `containers` has the ID of the running ovnkube container on each DPU, or is None if the pods have not been listed.
+    `by_operator` is whether the resource has `spec.hosts`, which changes a remedy.
     """
     current = current or {}
     dpus = tuple(sorted(dpus, key=name_of))
     findings = mac_addresses.find(dpus, tenant)
-    claims = _claims(dpus, env_overrides, findings, current, _Bindings(bound or {}, env_overrides))
+    claims = _claims(dpus, env_overrides, findings, current, _BindingCheck(bindings, current, env_overrides))
     problems = {dpu: claim for dpu, claim in claims.items() if isinstance(claim, Problem)}
     named = {dpu: claim for dpu, claim in claims.items() if isinstance(claim, MappedNode)}
     host_label = dpu_host_label(tenant)
@@ -150,22 +150,30 @@ def map_nodes(
         changing={dpu: _changing(dpu, now) for dpu, now in assignments.items() if now.before},
         assignments=assignments,
         rejected={dpu: claim.tenant_node for dpu, claim in named.items() if dpu in problems},
+        current=current,
+        bindings=bindings,
     )
 
 
-class _Bindings:
-    def __init__(self, hosts: Mapping[str, str], env_overrides: Seen) -> None:
-        self._hosts = hosts
+class _BindingCheck:
+    def __init__(self, bindings: Bindings, current: Mapping[str, Assignment], env_overrides: Seen) -> None:
+        self._bindings = bindings
+        self._current = current
         self._overrides = env_overrides.object
-        self._dpus = {host: dpu for dpu, host in hosts.items()}
+        self._dpus = {host: dpu for dpu, host in bindings.hosts.items()}
 
     def violation(self, dpu: str, claim: MappedNode | Problem | None) -> Problem | None:
         """Return a problem if the DPU or the claimed host is bound otherwise, unless env-overrides has the claim."""
         if not isinstance(claim, MappedNode):
             return None
         host = claim.tenant_node
-        own = self._hosts.get(dpu)
-        if own == host or not (own or host in self._dpus):
+        if self._bindings.problem:
+            # No claim can be checked, but a served host must keep its drains and taints.
+            is_served = dpu in self._current and self._current[dpu].tenant_node == host
+            return None if is_served else self._bindings.problem
+        own = self._bindings.hosts.get(dpu)
+        are_both_unbound = own is None and host not in self._dpus
+        if own == host or are_both_unbound:
             return None
         if override_variables(self._overrides, dpu).get(TENANT_NODE_VARIABLE) == host:
             return None
@@ -182,7 +190,7 @@ def _claims(
     env_overrides: Seen,
     findings: Mapping[str, MacMatch],
     current: Mapping[str, Assignment],
-    bindings: _Bindings,
+    bindings: _BindingCheck,
 ) -> dict[str, MappedNode | Problem]:
     """Return the tenant node that each DPU claims, or why it has none. The tenant's nodes are not checked yet."""
     explicit = {name_of(dpu): _explicit_claim(dpu, env_overrides) for dpu in dpus}
@@ -221,7 +229,7 @@ def _explicit_claim(dpu: Obj, env_overrides: Seen) -> MappedNode | Problem | Non
         wanted = override_variables(env_overrides.object, name).get(TENANT_NODE_VARIABLE, "")
     if not wanted:
         return None
-    if not _NODE_NAME.fullmatch(wanted):
+    if not NODE_NAME.fullmatch(wanted):
         return Problem(
             Reason.TENANT_NODE_UNKNOWN,
             f"The tenant node that {source} gives for {name} is not a valid node name ({wanted[:60]!r}).",
@@ -255,7 +263,7 @@ def _claim_by_mac(
         )
     else:
         return Problem(Reason.NOT_MAPPED, f"{dpu} has no tenant node.", remedy)
-    if not _NODE_NAME.fullmatch(claim.tenant_node):  # it becomes a variable of the DPU's pods
+    if not NODE_NAME.fullmatch(claim.tenant_node):  # it becomes a variable of the DPU's pods
         what = f"The tenant node that was found for {dpu} has an invalid name ({claim.tenant_node[:60]!r})."
         return Problem(Reason.TENANT_NODE_UNKNOWN, what, remedy)
     if claim.tenant_node in taken:

@@ -5,7 +5,7 @@ pods. Instead, the start scripts watch their own DPU's variables and exit when t
 volume within about a minute.
 
 The comments in it are the operator's state, which no script reads: whether the tenant node was found by MAC address,
-which node the running container was started for, and which host a DPU with certificates is bound to.
+and which node the running container was started for. `bindings` adds the host that each DPU is bound to.
 
 A DPU without a tenant node has a variable only if its host runs its own ovnkube. That is `HOST_WITH_OWN_NETWORK`, the
 signal for `scripts/take-back.sh` to remove what ovnkube left in Open vSwitch.
@@ -19,14 +19,15 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import CONFIG_MAP, Obj
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import NODE_ENV, NODE_NAME, Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes import host_gateway, unread
+from dpu_operator.plan.nodes.bindings import with_bindings
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION, HOST_ADDRESS_ANNOTATION, annotated
 from dpu_operator.plan.nodes.mapping import MAC_ADDRESS, Assignment, NodeMapping
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABLE, override_variables
@@ -35,7 +36,6 @@ from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.errors import UserError
 
-NODE_ENV = "ovnkube-node-env"
 CHASSIS_ID_ANNOTATION = "k8s.ovn.org/node-chassis-id"
 OWN_NETWORK_VARIABLE = "HOST_WITH_OWN_NETWORK"
 
@@ -45,7 +45,6 @@ _OWN_NETWORK = re.compile(rf"^{OWN_NETWORK_VARIABLE}=(\S+)$", re.MULTILINE)
 _HOST_GATEWAY = re.compile(r"^HOST_NEXTHOP=(?P<hop>[0-9.]{7,15})\nHOST_SUBNET=(?P<subnet>[0-9./]{9,18})$", re.MULTILINE)
 _BY_MAC = f"# {TENANT_NODE_VARIABLE} by {MAC_ADDRESS}"
 _BEFORE = re.compile(r"# (\S+) until (\S+) ends")
-_BOUND = re.compile(r"^# bound to (\S+)$", re.MULTILINE)
 _CONTAINER_ID = re.compile(r"[A-Za-z0-9:/._-]{1,200}")
 _OVNKUBE = ("ovnkube-controller", "ovnkube-node")
 
@@ -202,8 +201,9 @@ def node_env(
         data[dpu] = "".join(f"{line}\n" for line in [*lines, *_comments(assignment)])
     data |= _own_network_signals(mapping, around, live)
     if binds:
-        for dpu, host in (bindings(infra) | _reserved(infra, mapping, around) | mapping.tenant_nodes).items():
-            data[dpu] = f"{data.get(dpu, '')}# bound to {host}\n"
+        # Later entries win. The mapping contradicts a stored binding only if env-overrides confirms it.
+        bound = {**mapping.bindings.hosts, **_reserved(infra, mapping, around), **mapping.tenant_nodes}
+        data = with_bindings(data, bound)
     if data:
         # Reuse the live dict if it is equal, so that each partial plan can compare it by identity, not key by key.
         there = map_at(live, "data")
@@ -222,7 +222,7 @@ def _reserved(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork) 
     overrides = infra.env_overrides.object
     known = set(map(name_of, around.tenant_nodes))
     named = {dpu: override_variables(overrides, dpu).get(TENANT_NODE_VARIABLE, "") for dpu in mapping.problems}
-    return {dpu: host for dpu, host in named.items() if host in known}
+    return {dpu: host for dpu, host in named.items() if host in known and NODE_NAME.fullmatch(host)}
 
 
 def _own_network_signals(mapping: NodeMapping, around: TenantNetwork, live: Obj | None) -> dict[str, str]:
@@ -360,19 +360,9 @@ def assignments(config_map: Obj | None) -> dict[str, Assignment]:
     return found
 
 
-def bound_host(config_map: Obj | None, dpu: str) -> str:
-    """Return the only host that a DPU may get certificates for, or ''."""
-    found = _BOUND.search(text_at(config_map, "data", dpu))
-    return found[1] if found else ""
-
-
-def bindings(infra: InfraCluster) -> dict[str, str]:
-    """Return the host of each bound DPU. A binding ends with the DPU's Node, which its kubelet can't delete."""
-    live = infra.live.get(node_env_ref(infra.namespace))
-    nodes = indexed(infra.nodes)
-    found = {dpu: host for dpu in map_at(live, "data") if (host := bound_host(live, dpu))}
-    are_known = infra.nodes_visibility is Visibility.PRESENT
-    return {dpu: host for dpu, host in found.items() if not are_known or nodes.named(dpu)}
+def current_assignments(infra: InfraCluster) -> dict[str, Assignment]:
+    """Return the assignments that the resource's pods have been given."""
+    return assignments(infra.live.get(node_env_ref(infra.namespace)))
 
 
 def containers(pods: Iterable[Obj]) -> dict[str, str]:

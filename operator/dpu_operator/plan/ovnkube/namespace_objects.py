@@ -118,7 +118,7 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
     objects.append(scripts_map(infra))
 
     node_remarks: tuple[str, ...] = ()
-    if mapping.unknown:
+    if mapping.unknown or mapping.bindings.problem:
         keep.add(node_env_ref(infra.namespace))
     else:
         # The pods keep this one if there are no new settings.

@@ -21,7 +21,6 @@ from dpu_operator.model.kinds import SIGNING_REQUEST, Obj
 from dpu_operator.model.planned import CertificateOrder, Problem
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.nodes.mapping import NodeMapping
-from dpu_operator.plan.nodes.variables import bound_host, node_env_ref
 from dpu_operator.plan.objects import content_hash
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import has_returned_to_token
 from dpu_shared.errors import UserError
@@ -47,13 +46,14 @@ def orders(
     is_verified = infra.node_credential.usable and not infra.node_credential_unverified
     if tenant.link.state is not LinkState.UP or mapping.unknown or not is_verified:
         return
-    variables = infra.live.get(node_env_ref(infra.namespace))
     needs_binding = not has_returned_to_token(infra)
     for node in (node for node in members if _annotation(node, REQUEST)):
         dpu = name_of(node)
         request = _annotation(node, REQUEST)
         host = mapping.tenant_nodes.get(dpu)
-        if not host or (needs_binding and host != bound_host(variables, dpu)):
+        if not host:
+            continue
+        if needs_binding and not mapping.bindings.permits(dpu, host):
             continue
         if any(host in hosts for hosts in infra.claimed_by_others.values()):
             continue  # either claim may be forged

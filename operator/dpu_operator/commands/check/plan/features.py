@@ -1,12 +1,13 @@
 """The lines of `check -f` about the network features that the tenant uses."""
 
-from dpu_operator.commands.check.plan.prerequisites import dpu_mapping, tenant_line
+from dpu_operator.commands.check.plan.prerequisites import tenant_line
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.prose import counted
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.features.evaluate import Features, evaluate
 from dpu_operator.plan.features.usage import Facts
+from dpu_operator.plan.pool_mapping import map_pool
 from dpu_operator.plan.tenant.topology import Minor, detect, minor_of
 
 _NO_RELEASE = "This is checked once the tenant's release is known."
@@ -50,5 +51,5 @@ def change_line(infra: InfraCluster, tenant: TenantCluster, release: str) -> Che
 
 def _features(infra: InfraCluster, tenant: TenantCluster, minor: Minor) -> Features:
     members = pool_state.members(infra.pool.object, infra.nodes)
-    mapped = dpu_mapping(infra, tenant, members).tenant_nodes
+    mapped = map_pool(infra, tenant).tenant_nodes
     return evaluate(Facts(tenant, members, mapped, infra.env_overrides.object), minor)

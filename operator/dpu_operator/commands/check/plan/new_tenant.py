@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
-from dpu_operator.commands.check.plan.prerequisites import dpu_mapping, tenant_line
+from dpu_operator.commands.check.plan.prerequisites import tenant_line
 from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan import refusals, tenant_objects
 from dpu_operator.hosts.plan.changes import unserved
@@ -12,7 +12,7 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, uid_of
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
-from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.pool_mapping import map_pool
 
 FIXED_BY_ADD_TENANT = ("namespace", "rights")
 SUPPORT = "hand-over"
@@ -64,7 +64,7 @@ def naming_add_tenant(line: CheckLine) -> CheckLine:
 
 def _absent_hosts(infra: InfraCluster, tenant: TenantCluster) -> list[str]:
     """Return the mapped hosts that have not joined the tenant, if nothing else is wrong with the mapping."""
-    mapping = dpu_mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
+    mapping = map_pool(infra, tenant)
     if any(problem.reason not in _AWAITED or dpu not in mapping.rejected for dpu, problem in mapping.problems.items()):
         return []
     return sorted(set(mapping.rejected.values()) - set(map(name_of, tenant.nodes)))

@@ -36,12 +36,12 @@ from dpu_operator.plan.health.mapping import as_fact
 from dpu_operator.plan.nodes import spare_nodes
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
-from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
+from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.nodes.unread import outsiders
-from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
 from dpu_operator.plan.ovnkube.image import choose, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods import admission, rollout, underlay
+from dpu_operator.plan.pool_mapping import map_pool
 from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.topology import Detection, detect
 
@@ -74,7 +74,7 @@ def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
     release = (
         CheckResult.OK if detection.supported else CheckResult.MISSING if detection.settled else CheckResult.UNKNOWN
     )
-    mapping = dpu_mapping(infra, tenant, members)
+    mapping = map_pool(infra, tenant)
     spare = spare_nodes.in_tenant(tenant, mapping.tenant_nodes.values())
     other_nodes = system_pods_placed.tenant_nodes(tenant, spare)
     return [
@@ -84,19 +84,6 @@ def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[CheckLine]:
         tenant_line("image", *_image(infra, tenant, detection, members)),
         *_mtu(members, tenant),
     ]
-
-
-def dpu_mapping(infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Obj]) -> NodeMapping:
-    """Map the DPUs to hosts as the operator does: a DPU keeps the host that it already serves."""
-    current = assignments(infra.live.get(node_env_ref(infra.namespace)))
-    return map_nodes(
-        members,
-        tenant=tenant,
-        env_overrides=infra.env_overrides,
-        bound=bindings(infra),
-        current=current,
-        by_operator=infra.spec.has_hosts,
-    )
 
 
 def _image(
@@ -125,7 +112,7 @@ def _hosts(infra: InfraCluster, mapping: NodeMapping) -> tuple[CheckResult, str]
 
 def required_permissions(infra: InfraCluster, tenant: TenantCluster) -> RequiredPermissions | None:
     """Return the permissions that the DPUs' kubeconfig needs in the tenant, or None if they are not known yet."""
-    mapping = dpu_mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
+    mapping = map_pool(infra, tenant)
     return tenant_credentials_valid.required_permissions(
         node_identity.find(tenant, detect(tenant)).method, mapping, tenant
     )
@@ -188,7 +175,7 @@ def consent_lines(rejection: str) -> list[CheckLine]:
 
 def own_hosts(infra: InfraCluster, tenant: TenantCluster) -> tuple[str, ...]:
     """Return the nodes that have left their network to a DPU of this resource."""
-    mapping = dpu_mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
+    mapping = map_pool(infra, tenant)
     label = text_at(dpu_host_label(tenant), "key")
     hosts = {name_of(node) for node in tenant.nodes if label in labels_of(node)}
     return tuple(sorted(hosts & mapping.claimed))

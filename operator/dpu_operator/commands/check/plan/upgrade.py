@@ -4,7 +4,7 @@ import functools
 from collections.abc import Iterable, Sequence
 
 from dpu_operator.commands.check.plan import next_image
-from dpu_operator.commands.check.plan.prerequisites import dpu_mapping, tenant_line
+from dpu_operator.commands.check.plan.prerequisites import tenant_line
 from dpu_operator.model import leases
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import Evaluated, InfraCluster, TenantCluster
@@ -16,6 +16,7 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health import capacity
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods.rollout import is_newer, is_rolling, max_unavailable, running_release
+from dpu_operator.plan.pool_mapping import map_pool
 from dpu_operator.plan.tenant.topology import (
     VERSION_ANNOTATION,
     WITHOUT_LABEL,
@@ -61,7 +62,7 @@ def upgrade_lines(
         tenant_line("upgrade", *_upgrade_path(infra, detection, tenant, release)),
         tenant_line("next image", *_image(infra, tenant, detection, release, unread)),
         tenant_line("next hosts", result, hosts),
-        tenant_line("functions", *_functions(infra, tenant, members)),
+        tenant_line("functions", *_functions(infra, tenant)),
     ]
 
 
@@ -177,9 +178,9 @@ def _may_add_leases(present: str, release: str) -> bool:
     return may_lack_them and may_get_them and is_newer(release, present)
 
 
-def _functions(infra: InfraCluster, tenant: TenantCluster, members: Evaluated[Obj]) -> tuple[CheckResult, str]:
+def _functions(infra: InfraCluster, tenant: TenantCluster) -> tuple[CheckResult, str]:
     """Warn if the pods of a drained host would stay Pending. That stalls the upgrade only if they have a budget."""
-    mapped = dpu_mapping(infra, tenant, members).tenant_nodes
+    mapped = map_pool(infra, tenant).tenant_nodes
     hosts = capacity.by_dpu(infra, tenant, mapped)
     if not hosts:
         return CheckResult.OK, "No host uses its DPU yet."

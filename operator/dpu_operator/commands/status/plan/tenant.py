@@ -22,10 +22,10 @@ from dpu_operator.plan.health.capacity import Capacity
 from dpu_operator.plan.health.causes import independent
 from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.node_index import indexed
-from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
-from dpu_operator.plan.nodes.variables import assignments, bindings, node_env_ref
+from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import serving, underlay, waiting
+from dpu_operator.plan.pool_mapping import map_pool
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared import firmware
 from dpu_shared.card_report import Settings
@@ -72,15 +72,7 @@ class TenantStatus:
 def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     """Evaluate the health records from a command's own observation, and from what the operator has published."""
     members = pool_state.members(infra.pool.object, infra.nodes)
-    current = assignments(infra.live.get(node_env_ref(infra.namespace)))
-    mapping = map_nodes(
-        members,
-        tenant=tenant,
-        env_overrides=infra.env_overrides,
-        bound=bindings(infra),
-        current=current,
-        by_operator=infra.spec.has_hosts,
-    )
+    mapping = map_pool(infra, tenant)
     waits = Hosts(tenant, mapping, infra.now).excuse(_waits(infra, tenant, mapping))
     conditions = [Condition.from_status(each) for each in infra.conditions]
     published = map_at(infra.config, "status", "findings")

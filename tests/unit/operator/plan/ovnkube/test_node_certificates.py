@@ -11,7 +11,7 @@ from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import CREDENTIAL_ANNOTATION, GENERATION_ANNOTATION, TENANT_NODE_ANNOTATION, Ref
 from dpu_operator.model.planned import CertificateOrder
 from dpu_operator.model.service import Claim
-from dpu_operator.plan.nodes.variables import bindings
+from dpu_operator.plan.nodes.bindings import read_bindings
 from dpu_operator.plan.ovnkube.node_certificates import signing_request
 from dpu_shared.errors import UserError
 from dpu_shared.node_certificate import ERROR, ISSUED, REQUEST
@@ -144,7 +144,7 @@ def test_dpu_cannot_change_its_host(world):
     world.server.remove(Ref(NODE, None, "dpu-1"))
     for host in ("dpu-host-1", None, "dpu-host-1"):
         claim(world, "dpu-0", host)
-        assert (ordered(world), bindings(world.infra())["dpu-0"]) == ([], "dpu-host-0")
+        assert (ordered(world), read_bindings(world.infra()).hosts["dpu-0"]) == ([], "dpu-host-0")
     assert "dpu-host-1" not in serving_dpus(world.infra(), world.tenant)
     assert world.condition("NodesMapped").reason == "TenantNodeBound"
 
@@ -170,4 +170,4 @@ def test_env_overrides_binds_a_dpu_before_its_hand_over():
     claim(world, "dpu-0", None)
     annotate_secret(world, {CREDENTIAL_ANNOTATION: "certificate"})
     annotate_dpu(world, "dpu-0", {REQUEST: OWN, TENANT_NODE_ANNOTATION: "dpu-host-0"})
-    assert (ordered(world), bindings(world.infra())["dpu-0"]) == ([], "worker-0")
+    assert (ordered(world), read_bindings(world.infra()).hosts["dpu-0"]) == ([], "worker-0")
