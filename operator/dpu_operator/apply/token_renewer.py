@@ -17,12 +17,14 @@ from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.kubeconfig.certificates import checked_token, token_claims
 from dpu_operator.kube.kubeconfig.vetting import vet
+from dpu_operator.kube.permissions import is_granted
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import RENEWAL_ANNOTATION, Ref, ref_of
 from dpu_operator.model.planned import Renewal
 from dpu_operator.observe.credentials import KEY
 from dpu_operator.plan.tenant.token_renewal import DISABLED, ENABLED
+from dpu_operator.plan.tenant_permissions import request_token
 from dpu_shared.errors import UserError
 
 logger = logging.getLogger(__name__)
@@ -160,7 +162,7 @@ async def _is_permitted(renewal: Renewal, tenant: Cluster) -> bool:
 
     """
     try:
-        permitted = await tenant.review_access("create", renewal.account, subresource="token")
+        permitted = await is_granted(tenant, request_token(renewal.account))
     except ClusterError:
         if renewal.expected:
             raise
@@ -203,7 +205,7 @@ async def _renewed(account: Ref, content: str, lifetime: dt.timedelta, tenant: C
     # The DPUs' address of the tenant may be unreachable from here, so both tokens are tested at the operator's.
     access = dataclasses.replace(tenant.access, token=token, client_cert_pem="", client_key_pem="")
     async with Cluster(access, budget=TenantBudget()) as client:
-        await client.review_access("create", account, subresource="token")
+        await is_granted(client, request_token(account))
     return base64.b64encode(kubeconfig).decode()
 
 

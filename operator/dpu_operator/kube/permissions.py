@@ -1,4 +1,4 @@
-"""Checks an account's permissions with a single SelfSubjectRulesReview where possible."""
+"""Checks an account's permissions: each by its access reviews, or many with a single SelfSubjectRulesReview."""
 
 import asyncio
 from dataclasses import dataclass
@@ -8,9 +8,24 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.kinds import SELF_SUBJECT_RULES_REVIEW
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.permission import Permission
 
 _NOWHERE = "*"
 """A rules review needs a namespace. This one can't exist, so the review returns only cluster-wide rules."""
+
+
+async def denied_verbs(cluster: Cluster, permission: Permission) -> tuple[str, ...]:
+    """Return the verbs of a permission that the client's account may not use. Each takes one access review."""
+    denied = []
+    for verb in permission.verbs:
+        is_allowed = await cluster.review_access(verb, permission.ref, subresource=permission.subresource)
+        if not is_allowed:
+            denied.append(verb)
+    return tuple(denied)
+
+
+async def is_granted(cluster: Cluster, permission: Permission) -> bool:
+    return not await denied_verbs(cluster, permission)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +73,13 @@ class Permissions:
         self._complete = False
         """Whether the rules are exhaustive. Some authorizers, such as webhooks, can't list theirs."""
         self._reading = asyncio.Lock()
+
+    async def has(self, permission: Permission) -> bool:
+        """Return whether all verbs of a cluster-wide permission are allowed."""
+        for verb in permission.verbs:
+            if not await self.may(verb, permission.ref, subresource=permission.subresource):
+                return False
+        return True
 
     async def may(self, verb: str, ref: Ref, *, subresource: str = "") -> bool:
         """Return whether the verb is allowed on this object. Use an access review if the rules are inconclusive."""

@@ -11,38 +11,34 @@ from dpu_operator.commands.check.options import CheckOptions
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.kubeconfig.vetting import Access, vet
+from dpu_operator.kube.permissions import denied_verbs, is_granted
 from dpu_operator.model.clusters import TenantKey
-from dpu_operator.model.kinds import LEASE, NAMESPACE, NETWORK_ATTACHMENT, NODE, POD, SRIOV_NODE_STATE, Kind
-from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.model.objects import SRIOV_NAMESPACE
+from dpu_operator.model.permission import WATCH, Need, Permission
 from dpu_operator.observe.credentials import account_of
 from dpu_operator.observe.scope import OPTIONAL, REQUIRED
-from dpu_operator.observe.watches.account import own_objects
 from dpu_operator.observe.watches.dpu_permissions import is_for_dpus
+from dpu_operator.plan import tenant_permissions
 from dpu_operator.plan.tenant.token_renewal import ACCOUNTS
 from dpu_shared import console
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT
 
-VERBS: tuple[str, ...] = ("list", "watch")
-"""The verbs that a watch needs. Leases are polled instead."""
-_TOKEN = Kind("", "v1", "serviceaccounts/token", "TokenRequest", namespaced=True)
-_ANYTHING = Kind("*", "*", "*", "*", namespaced=False)
 _CENTRAL = (TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class ReadPermission:
-    """The result for one object: when it is needed, which verbs are forbidden, and whether it exists."""
+    """The result for one permission: which verbs are forbidden, and whether its object exists."""
 
-    ref: Ref
-    needed: str
+    permission: Permission
     missing: tuple[str, ...]
     exists: bool | None
     """Whether the object exists, or None if that could not be determined."""
 
     @property
     def bad(self) -> bool:
-        return self.needed == "always" and bool(self.missing or self.exists is False)
+        return self.permission.need is Need.ALWAYS and bool(self.missing or self.exists is False)
 
 
 def main(kubeconfig: str, options: CheckOptions) -> int:
@@ -111,20 +107,9 @@ async def check_credential(access: Access, namespace: str) -> CredentialCheck:
     cluster = Cluster(access.with_retries())
     try:
         version = str((await cluster.version()).get("gitVersion", "unknown"))
-        everything = await cluster.review_access("*", Ref(_ANYTHING, None, ""))
-        wanted = [(key.ref(namespace), "always", VERBS) for key in REQUIRED]
-        wanted += [(Ref(NODE, None, ""), "always", VERBS)]
-        wanted += [(key.ref(namespace), "central OVN", VERBS) for key in _CENTRAL]
-        wanted += [(key.ref(namespace), "good to know", VERBS) for key in OPTIONAL]
-        wanted += [(ref, "good to know", VERBS) for ref in own_objects(access, namespace)]
-        if account_of(access) in ACCOUNTS:
-            wanted += [(dataclasses.replace(ref, kind=_TOKEN), "good to know", ("create",)) for ref in ACCOUNTS]
-        wanted += [(Ref(LEASE, namespace, ""), "good to know", ("get", "list"))]
-        wanted += [(Ref(kind, None, ""), "good to know", VERBS) for kind in (POD, NETWORK_ATTACHMENT)]
-        wanted += [(Ref(NAMESPACE, None, ""), "good to know", ("list",))]
-        wanted += [(Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, ""), "by MAC address", VERBS)]
-        lines = await map_concurrently(lambda each: _line(cluster, *each), wanted)
-        useless = all(line.missing for line in lines if line.needed == "always")
+        everything = await is_granted(cluster, tenant_permissions.EVERYTHING)
+        lines = await map_concurrently(lambda each: _line(cluster, each), _permissions(access, namespace))
+        useless = all(line.missing for line in lines if line.permission.need is Need.ALWAYS)
         for_dpus = useless and await is_for_dpus(cluster)
         return CredentialCheck(version, lines, everything, for_dpus=for_dpus, now=cluster.now())
     except ApiError as error:
@@ -144,19 +129,30 @@ async def check_credential(access: Access, namespace: str) -> CredentialCheck:
         await cluster.close()
 
 
-async def _line(cluster: Cluster, ref: Ref, needed: str, verbs: tuple[str, ...]) -> ReadPermission:
-    plural, _, subresource = ref.kind.plural.partition("/")
-    reviewed = dataclasses.replace(ref, kind=dataclasses.replace(ref.kind, plural=plural))
-    allowed = [await cluster.review_access(verb, reviewed, subresource=subresource) for verb in verbs]
-    missing = tuple(verb for verb, yes in zip(verbs, allowed, strict=True) if not yes)
+def _permissions(access: Access, namespace: str) -> list[Permission]:
+    """Return what the operator may need in a tenant of any release, the most important first."""
+    keys_by_need = {Need.ALWAYS: REQUIRED, Need.CENTRAL_OVN: _CENTRAL, Need.OPTIONAL: OPTIONAL}
+    permissions: list[Permission] = []
+    for need, keys in keys_by_need.items():
+        permissions += [Permission(key.ref(namespace), WATCH, need=need) for key in keys]
+    account = account_of(access)
+    permissions += tenant_permissions.of_operator(
+        namespace, account=account, renews_tokens=account in ACCOUNTS, sriov_namespace=SRIOV_NAMESPACE
+    )
+    return sorted(permissions, key=lambda each: list(Need).index(each.need))
+
+
+async def _line(cluster: Cluster, permission: Permission) -> ReadPermission:
+    ref = permission.ref
+    missing = await denied_verbs(cluster, permission)
     exists: bool | None = None
-    if "list" in verbs and "list" not in missing:
+    if "list" in permission.verbs and "list" not in missing:
         try:
             items, _ = await cluster.list(ref.kind, ref.namespace, name=ref.name or None, limit=1)
             exists = bool(items)
         except ApiError as error:
             exists = False if error.status == 404 else None
-    return ReadPermission(ref, needed, missing, exists)
+    return ReadPermission(permission, missing, exists)
 
 
 def _print_credential(access: Access, version: str, now: dt.datetime) -> None:
@@ -170,7 +166,7 @@ def _print_table(lines: list[ReadPermission]) -> None:
     for line in lines:
         permissions = "missing " + ",".join(line.missing) if line.missing else "ok"
         exists = {True: "yes", False: "no", None: "?"}[line.exists]
-        console.show(f"{_name(line):<{width}}  {exists:<6} {permissions:<24} {line.needed}")
+        console.show(f"{_name(line):<{width}}  {exists:<6} {permissions:<24} {line.permission.need}")
     for problem in problems(lines):
         console.warn("", problem)
 
@@ -201,7 +197,7 @@ def describe_expiry(access: Access, now: dt.datetime) -> str:
 
 
 def _name(line: ReadPermission) -> str:
-    return f"{line.ref.kind.plural} {line.ref.name or '(all)'}"
+    return f"{line.permission.resource} {line.permission.ref.name or '(all)'}"
 
 
 def _as_json(access: Access, tried: CredentialCheck, *, ok: bool) -> dict[str, object]:
@@ -217,11 +213,11 @@ def _as_json(access: Access, tried: CredentialCheck, *, ok: bool) -> dict[str, o
         },
         "objects": [
             {
-                "group": line.ref.kind.group,
-                "resource": line.ref.kind.plural,
-                "namespace": line.ref.namespace,
-                "name": line.ref.name or None,
-                "needed": line.needed,
+                "group": line.permission.ref.kind.group,
+                "resource": line.permission.resource,
+                "namespace": line.permission.ref.namespace,
+                "name": line.permission.ref.name or None,
+                "needed": line.permission.need,
                 "there": line.exists,
                 "missing": list(line.missing),
             }

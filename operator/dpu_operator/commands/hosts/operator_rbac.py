@@ -64,7 +64,7 @@ def names_hosts(node_policy: Obj | None) -> bool:
 def _roles(*, verify: bool) -> Iterator[Obj]:
     resources: dict[tuple[str | None, str, str, tuple[str, ...]], set[str]] = defaultdict(set)
     for each in permissions.needed(verify=verify):
-        resources[each.ref.namespace, each.ref.kind.group, each.ref.name, each.verbs].add(permissions.resource(each))
+        resources[each.ref.namespace, each.ref.kind.group, each.ref.name, each.verbs].add(each.resource)
     rules: dict[str | None, list[Obj]] = defaultdict(list, {None: [_NON_ROOT] if verify else []})
     for (namespace, group, name, verbs), plurals in resources.items():
         names = {"resourceNames": [name]} if name else {}

@@ -2,7 +2,7 @@
 
 The operator's account reads only nodes, pods, namespaces, networks and objects listed by name, and renews both tokens.
 The DPUs' account is separate, because its token may be on every DPU. With node identity, it may only impersonate the
-kubelet of an admitted host, to request a certificate.
+kubelet of an admitted host, to request a certificate. `plan.tenant_permissions` lists the permissions.
 """
 
 import enum
@@ -15,17 +15,8 @@ from dpu_operator.hosts.plan.account_policies import metadata
 from dpu_operator.hosts.plan.impersonation import impersonation_rules
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.kinds import (
-    EVENT,
-    LEASE,
-    NAMESPACE,
-    NETWORK_ATTACHMENT,
     NODE,
-    NODE_MAINTENANCE,
-    POD,
-    ROLE_BINDING,
     SERVICE_ACCOUNT,
-    SRIOV_NODE_STATE,
-    Kind,
     Obj,
 )
 from dpu_operator.model.objects import (
@@ -34,17 +25,16 @@ from dpu_operator.model.objects import (
     OPERATOR_ACCOUNT,
     TAINTED_BY,
     UNSERVED_TAINT,
+    Ref,
 )
+from dpu_operator.model.permission import Permission, build_rules
+from dpu_operator.plan import tenant_permissions
 from dpu_operator.plan.tenant import dpu_role
 
 MAINTENANCE = "dpu-operator-maintenance"
 """The name of the roles that allow the operator to drain hosts."""
 TAINTS = "dpu-operator-taints"
 """The name of the roles that allow the operator to taint hosts, and of the policy that limits them to that."""
-WATCH = ("list", "watch")
-"""The verbs that a watch needs."""
-READ = ("get", "list")
-"""For objects that are not watched: they are listed, or read by name where that is enough."""
 
 _RBAC = "rbac.authorization.k8s.io"
 
@@ -88,7 +78,7 @@ class Purpose:
 
 def objects(purpose: Purpose) -> list[Obj]:
     """Return all objects, in an order in which they can be applied."""
-    maintenance = _maintenance() if purpose.maintenance else []
+    maintenance = _maintenance(purpose) if purpose.maintenance else []
     return [
         _namespace(),
         _account(OPERATOR_ACCOUNT),
@@ -101,34 +91,35 @@ def objects(purpose: Purpose) -> list[Obj]:
 
 
 def _operator(purpose: Purpose) -> list[Obj]:
-    here = [key for key in purpose.keys if key.kind.namespaced]
-    cluster_wide = [key for key in purpose.keys if not key.kind.namespaced]
-    # These show network features that affect hosts.
-    features = [_rule(NETWORK_ATTACHMENT, WATCH), _rule(NAMESPACE, ("list",))]
-    tokens = [_rule(SERVICE_ACCOUNT, ("create",), [DPUS_ACCOUNT, OPERATOR_ACCOUNT], subresource="token")]
-    places: list[tuple[str | None, list[Obj]]] = [
-        # Watching its own account and binding lets the operator detect revocation without polling.
-        (
-            ACCOUNTS_NAMESPACE,
-            [_rule(SERVICE_ACCOUNT, WATCH, [OPERATOR_ACCOUNT]), *(tokens if purpose.token_renewal else ())],
-        ),
-        (purpose.tenant_namespace, [*_named(here), _rule(ROLE_BINDING, WATCH, [OPERATOR_ACCOUNT]), _rule(LEASE, READ)]),
-        # Pods lose their network when their host's DPU reboots, and no other component reports that.
-        (None, [_rule(NODE, WATCH), _rule(POD, WATCH), *_named(cluster_wide), *features]),
-    ]
-    if purpose.sriov_namespace:
-        places.append((purpose.sriov_namespace, [_rule(SRIOV_NODE_STATE, WATCH)]))
-    return [obj for namespace, rules in places for obj in _granted(OPERATOR_ACCOUNT, namespace, rules)]
+    """Return a role and its binding for each namespace in which the operator has permissions, and for the cluster."""
+    # These keys determine the order of the output.
+    by_namespace: dict[str | None, list[Permission]] = {ACCOUNTS_NAMESPACE: [], purpose.tenant_namespace: [], None: []}
+    for permission in _basic_permissions(purpose):
+        by_namespace.setdefault(permission.ref.namespace, []).append(permission)
+    roles = []
+    for namespace, permissions in by_namespace.items():
+        roles += _granted(OPERATOR_ACCOUNT, namespace, build_rules(permissions))
+    return roles
 
 
-def _maintenance() -> list[Obj]:
+def _basic_permissions(purpose: Purpose) -> list[Permission]:
+    kinds = [key.kind for key in purpose.keys]
+    keys = sorted(set(purpose.keys), key=lambda key: (kinds.index(key.kind), key.object_name))
+    permissions = tenant_permissions.of_operator(
+        purpose.tenant_namespace,
+        account=Ref(SERVICE_ACCOUNT, ACCOUNTS_NAMESPACE, OPERATOR_ACCOUNT),
+        renews_tokens=purpose.token_renewal,
+        sriov_namespace=purpose.sriov_namespace,
+        watched=[key.ref(purpose.tenant_namespace) for key in keys],
+    )
+    return list(permissions)
+
+
+def _maintenance(purpose: Purpose) -> list[Obj]:
     """Return the roles for draining, directly or through a NodeMaintenance. They can be revoked separately."""
-    rules = [
-        _rule(NODE, ("patch",)),
-        _rule(POD, ("create",), subresource="eviction"),
-        _rule(NODE_MAINTENANCE, (*WATCH, "create", "delete")),
-    ]
-    return _with_events(MAINTENANCE, rules)
+    basic = _basic_permissions(purpose)
+    additional = [each for each in tenant_permissions.DRAINS if each not in basic]
+    return _with_events(MAINTENANCE, [*additional, tenant_permissions.MAINTENANCES])
 
 
 def _taints(*, limited: bool) -> list[Obj]:
@@ -143,15 +134,17 @@ def _taints(*, limited: bool) -> list[Obj]:
         )
     }
     policy = limits.bound(limits.policy(TAINTS, [NODE], ["UPDATE"], rules)) if limited else ()
-    return [*policy, *_with_events(TAINTS, [_rule(NODE, ("patch",))])]
+    return [*policy, *_with_events(TAINTS, tenant_permissions.TAINTS)]
 
 
-def _with_events(name: str, rules: list[Obj]) -> list[Obj]:
-    """Return a ClusterRole of the operator with these rules, a Role for Events on Nodes, and their bindings."""
+def _with_events(name: str, permissions: Iterable[Permission]) -> list[Obj]:
+    """Return a ClusterRole of the operator with these permissions, a Role for Events on Nodes, and their bindings."""
+    events = tenant_permissions.EVENTS
     return [
-        obj
-        for namespace, each in ((None, rules), ("default", [_rule(EVENT, ("create",))]))
-        for obj in (_role(name, namespace, each), _binding(name, namespace, name, account=OPERATOR_ACCOUNT))
+        _role(name, None, build_rules(permissions)),
+        _binding(name, None, name, account=OPERATOR_ACCOUNT),
+        _role(name, events.ref.namespace, build_rules([events])),
+        _binding(name, events.ref.namespace, name, account=OPERATOR_ACCOUNT),
     ]
 
 
@@ -171,22 +164,6 @@ def _pods(purpose: Purpose) -> list[Obj]:
     if annotations := {key: value for key, value in records.items() if value is not None}:
         role["metadata"]["annotations"] = annotations
     return [*(identity_policy.objects(purpose.tenant_namespace) if purpose.has_policies else ()), role, binding]
-
-
-def _named(keys: Iterable[TenantKey]) -> list[Obj]:
-    """Return one rule per kind, restricted to the names of its objects."""
-    by_kind: dict[Kind, list[str]] = {}
-    for key in keys:
-        names = by_kind.setdefault(key.kind, [])
-        if key.object_name not in names:
-            names.append(key.object_name)
-    return [_rule(kind, WATCH, sorted(names)) for kind, names in by_kind.items()]
-
-
-def _rule(kind: Kind, verbs: Sequence[str], names: Sequence[str] = (), *, subresource: str = "") -> Obj:
-    limit = {"resourceNames": list(names)} if names else {}
-    resource = f"{kind.plural}/{subresource}" if subresource else kind.plural
-    return {"apiGroups": [kind.group], "resources": [resource], **limit, "verbs": list(verbs)}
 
 
 def _namespace() -> Obj:

@@ -8,26 +8,18 @@ every minute.
 import asyncio
 from collections.abc import Callable
 
-from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import WATCH_SECONDS
 from dpu_operator.model.clusters import Visibility
-from dpu_operator.model.kinds import ROLE_BINDING
-from dpu_operator.model.objects import Ref
 from dpu_operator.observe.credentials import account_of
 from dpu_operator.observe.watches.group import WatchGroup
+from dpu_operator.plan.tenant_permissions import own_objects
 
 SHORT = 60
 """Duration in seconds of the watch that is restarted to detect a revocation."""
 RECHECK_DELAYS = (0.5, 11.5)
 """Seconds after a change at which access is checked again. An API server caches a valid token for ten seconds."""
-
-
-def own_objects(access: Access, namespace: str) -> tuple[Ref, ...]:
-    """Return the objects whose change signals a revocation: the account, and the RoleBinding of the same name."""
-    account = account_of(access)
-    return (account, Ref(ROLE_BINDING, namespace, account.name)) if account else ()
 
 
 class OwnAccount:
@@ -44,7 +36,7 @@ class OwnAccount:
     def __init__(self, cluster: Cluster, namespace: str, link: LinkGate, *, on_doubt: Callable[[], None]) -> None:
         self._on_doubt = on_doubt
         self._watches = WatchGroup(cluster, link)
-        self._own = own_objects(cluster.access, namespace)
+        self._own = own_objects(account_of(cluster.access), namespace)
         self._timers: list[asyncio.TimerHandle] = []
 
     def watch(self) -> None:

@@ -20,6 +20,7 @@ from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.permission import WATCH, Need, Permission, every
 from dpu_operator.observe.scope import OPTIONAL, REQUIRED
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT
@@ -118,7 +119,7 @@ def test_json_lists_every_object_and_missing_verbs(capsys, kubeconfig):
     assert (leases["needed"], leases["there"]) == ("good to know", False)
 
 
-@pytest.mark.parametrize("verb", check.VERBS)
+@pytest.mark.parametrize("verb", WATCH)
 def test_missing_verb_on_a_required_object_is_named(capsys, kubeconfig, verb):
     refuse(forbidden((verb, "ovnkube-config")))
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
@@ -158,7 +159,7 @@ def test_a_kubeconfig_for_the_dpus_lacks_nothing(capsys, kubeconfig):
 
 def test_optional_permissions_may_be_missing(capsys, kubeconfig):
     names = [key.object_name for key in OPTIONAL]
-    by_name = forbidden(*((verb, name) for verb in check.VERBS for name in names))
+    by_name = forbidden(*((verb, name) for verb in WATCH for name in names))
     # Two objects have the name `cluster`.
     refuse(lambda verb, ref: None if ref == TenantKey.OPERATOR_NETWORK.ref("") else by_name(verb, ref))
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
@@ -167,7 +168,7 @@ def test_optional_permissions_may_be_missing(capsys, kubeconfig):
 
 
 def test_central_ovn_permissions_may_be_missing(capsys, kubeconfig):
-    refuse(forbidden(*((verb, "ovn-cert") for verb in check.VERBS)))
+    refuse(forbidden(*((verb, "ovn-cert") for verb in WATCH)))
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
     assert (code, err) == (0, "")
     assert "missing list,watch" in out
@@ -311,10 +312,8 @@ def test_every_granted_permission_is_checked(capsys, tmp_path):
 
 
 def test_only_required_objects_can_fail_the_check():
-    def line(**fields):
-        ref = Ref(NODE, None, "")
-        usual = {"ref": ref, "needed": "always", "missing": (), "exists": True}
-        return check.ReadPermission(**usual | fields)
+    def line(*, needed="always", missing=(), exists=True):
+        return check.ReadPermission(Permission(every(NODE), WATCH, need=Need(needed)), missing, exists)
 
     assert not line().bad
     assert line(missing=("get",)).bad
