@@ -28,7 +28,7 @@ from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import ClusterUnreachableError, user_errors
 from dpu_operator.model.budget import Budget
 from dpu_operator.model.checks import CheckLine, CheckResult
-from dpu_operator.model.fields import annotations_of, name_of
+from dpu_operator.model.fields import annotations_of, is_ready, name_of
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.health.service import recounted
 from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILED_CHECKS, FAILURE, MOVED_BY, SINCE, is_in_transition
@@ -175,7 +175,10 @@ class PassRunner:
     async def _check(self, seen: Observation, found: SpecDiff, needed: managed_objects.ManagedObjects) -> None:
         """Check all new hosts together, and again from time to time those that do not pass, or are paused."""
         moves = checked_moves(found, seen, held=found.settings.paused)
-        inputs = (found.settings, needed.writes, sorted({e.message for lines in needed.drift.values() for e in lines}))
+        drifted = {line.message for lines in needed.drift.values() for line in lines}
+        # A host that has just come back must not be reported as down until the next regular check.
+        down = {move.host for move in moves if not is_ready(seen.nodes.get(move.host, {}))}
+        inputs = (found.settings, needed.writes, drifted, down)
         if inputs != self._check_inputs:
             self._check_inputs = inputs
             self._recheck_after = FIRST_RECHECK / 2

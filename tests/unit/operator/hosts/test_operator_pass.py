@@ -76,6 +76,21 @@ async def test_failed_check_holds_back_only_its_host(world, operator):
     await operator.reaches("HostsMoved")
 
 
+async def test_host_that_returns_is_checked_again_at_once(world, operator):
+    def set_ready(status):
+        conditions = [{"type": "Ready", "status": status}]
+        world.api.patch("v1/Node", FIRST, {"status": {"conditions": conditions}}, None, "status")
+
+    set_ready("Unknown")
+    await operator.reaches("HostCheckFailed", names=[FIRST])
+    for _ in range(10):  # until the checks have their longest interval
+        await operator.step(120)
+    assert "reboot it if it has no port" in operator.pending()[FIRST]
+    set_ready("True")
+    await operator.step()
+    assert operator.reason == "HandingOver"
+
+
 async def test_warnings_stay_after_the_hand_over_and_a_restart(world, operator):
     world.tenant.put(pod("csi", owner="DaemonSet"))
     await operator.reaches("HostsMoved", names=[FIRST])

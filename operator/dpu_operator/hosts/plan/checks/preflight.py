@@ -139,7 +139,8 @@ def _machine(host: HostState) -> Iterator[Finding]:
     elif pool_state.is_updating(host.node):
         yield pending(machine_config.wait_for_daemon(host))
     elif host.kubelet_is_silent:
-        yield failed(f"The kubelet of {host.name} does not report. {steps.node_status(host)} Check its console.")
+        remedy = "Check its console, and reboot it if it has no port on the card."
+        yield failed(f"The kubelet of {host.name} does not report. {steps.node_status(host)} {remedy}")
 
 
 def _unmanaged_pods(host: HostState) -> Iterator[Finding]:
