@@ -7,7 +7,7 @@ card.
 import json
 import re
 import shutil
-from contextlib import contextmanager
+import uuid
 from types import SimpleNamespace
 
 import pytest
@@ -21,7 +21,6 @@ from tools.lab import machines, system_pods
 from tools.lab.cluster import mco_rules
 from tools.lab.cluster.client import annotations_of, is_ready, name_of
 from tools.lab.hosts import sriov_operator, workers
-from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs.waiting import eventually
 
@@ -31,6 +30,8 @@ END = "--- end of a block ---"
 ERASE_VIEW = "\x1b[J"
 """What `console.erase` writes last. Only the text after it stays on the screen."""
 BOTH_CLUSTERS = "export KUBECONFIG="
+NEW_HOST, *WORKERS = HOSTS
+"""Step 5 has both cases: a host that joins the tenant, and hosts that were its workers already."""
 
 
 def steps(part):
@@ -52,7 +53,7 @@ def matches(shown, printed):
 
 @pytest.fixture
 def own_pods(stage):
-    """Put OpenShift's own pods on the DPUs; `join` adds the tenant's. All of them must work in the end."""
+    """Put OpenShift's own pods on the DPUs. They and the tenant's must work in the end."""
     infra = stage.lab.infra.admin
     tenant = stage.lab.tenant.admin
     system_pods.set_control_plane_schedulable(tenant, schedulable=False)
@@ -70,35 +71,39 @@ def own_pods(stage):
     eventually(lambda: not problems(), "the clusters' own pods to work", on_timeout=problems)
 
 
-def join(stage, hosts):
-    """Register the hosts' Nodes, which become Ready only behind a configured DPU, and put system pods on them."""
+def start_tenants_pods(stage):
+    """Put the tenant's own pods on its workers, including the hosts among them."""
     tenant = stage.lab.tenant.admin
-    for node in hosts:
-        tenant.create(workers.as_joined(node, annotations_of(node)[mco_rules.CURRENT]))
-        # Admission taints every new node, and no controller in this cluster would remove the taint.
-        patch = {"metadata": {"annotations": annotations_of(node)}, "spec": {"taints": None}}
-        tenant.patch("v1/Node", name_of(node), patch)
     tenant.patch("v1/Node", "worker-1", {"spec": {"unschedulable": True}})
     system_pods.install(tenant)
     system_pods.start_dns_pods(tenant)
     stage.wait(lambda: system_pods.are_scheduled(tenant), "the tenant's own pods to have nodes")
+    stage.wait(lambda: not system_pods.problems(tenant), "the tenant's own pods to run")
     tenant.patch("v1/Node", "worker-1", {"spec": {"unschedulable": None}})
-    stage.wait(lambda: all(is_ready(tenant.get("v1/Node", host)) for host in HOSTS), "the hosts to be Ready")
 
 
-@contextmanager
-def hand_overs_paused(stage):
-    """`join` puts pods on the hosts by hand, and must not do that to one that has just been drained."""
+def join(tenant, node):
+    """Register a host's Node, which becomes Ready only behind a configured DPU."""
+    tenant.create(workers.as_joined(node, annotations_of(node)[mco_rules.CURRENT]))
+    # Admission taints every new node, and no controller in this cluster would remove the taint.
+    patch = {"metadata": {"annotations": annotations_of(node)}, "spec": {"taints": None}}
+    tenant.patch("v1/Node", name_of(node), patch)
 
-    def is_observed():
-        resource = stage.resource()
-        return resource["status"]["observedGeneration"] == resource["metadata"]["generation"]
 
-    admin = stage.lab.infra.admin
-    admin.patch(CONFIG, "cluster", {"spec": {"hosts": {"paused": True}}}, "tenant-1")
-    stage.wait(is_observed, "the operator to see the pause")
-    yield
-    admin.patch(CONFIG, "cluster", {"spec": {"hosts": {"paused": None}}}, "tenant-1")
+def reboot_workers(tenant):
+    for host in WORKERS:
+        tenant.patch("v1/Node", host, {"status": {"nodeInfo": {"bootID": str(uuid.uuid4())}}}, None, "status")
+
+
+def wait_until_workers_are_back(stage):
+    """Each has to be Ready only once, because its hand-over may begin before the next one is back."""
+    back = set()
+
+    def are_back():
+        back.update(name_of(node) for node in stage.lab.tenant.admin.list("v1/Node") if is_ready(node))
+        return back.issuperset(WORKERS)
+
+    stage.wait(are_back, "the rebooted hosts to be Ready")
 
 
 def follow(shell, part):
@@ -128,7 +133,7 @@ def keep_variables(shell, text):
 
 
 def assert_ready_for_add_tenant(shell):
-    """The page promises that `check` works here. It exits with 0 although the hosts have not joined."""
+    """The page promises that `check` works here. It exits with 0 although a host has not joined."""
     checks = json.loads(shell.run("dpu-operator check -f tenant-1.yaml -o json"))["checks"]
     states = {each["name"]: each["state"] for each in checks}
     assert {states[name] for name in ("DPUs", "DPU taint", "DPU pods", "release", "hand-over", "features")} == {"ok"}
@@ -159,23 +164,30 @@ def test_tutorial_prints_what_it_shows(stage, reader):
     tenant.delete("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")  # a new tenant has none
     tenant.apply(sriov_operator.settings(featureGates={"metricsExporter": True}))
     text = page("tutorial.md")
-    hosts = [tenant.get("v1/Node", host) for host in HOSTS]
+    new_host = tenant.get("v1/Node", NEW_HOST)
+    tenant.patch("v1/Node", NEW_HOST, {"spec": {"unschedulable": True}})  # a machine that is not installed has no pods
+    start_tenants_pods(stage)
+    tenant.delete("v1/Pod", f"dns-default-{NEW_HOST}", "openshift-dns", grace=0)
 
     with agents_on_cold_cards(stage.lab, shell.folder), simulated_probes(SimpleNamespace(tenant=tenant), [""]):
-        for host in HOSTS:
-            tenant.delete("v1/Node", host)
+        tenant.delete("v1/Node", NEW_HOST)
+        reboot_workers(tenant)  # the power cycle for the firmware, after which their drivers give up
         follow(shell, between(text, "Step 2", "Step 4"))
         keep_variables(shell, text)
         assert_ready_for_add_tenant(shell)
-        add_tenant, (watch, awaited_line), wait = between(text, "Step 4", "Step 6")
+        add_tenant, wait_for_dpus, wait_for_hosts = between(text, "Step 4", "Step 6")
         follow(shell, [add_tenant])
-        shell.watch(watch, until=awaited_line.strip())
+        follow_on_a_terminal(shell, *wait_for_dpus)
         assert_nothing_is_left_to_do(shell)
-        with hand_overs_paused(stage):
-            join(stage, hosts)
-        follow_on_a_terminal(shell, *wait)
-        follow(shell, between(text, "Step 6", "Clean up"))
+        assert not any(is_ready(tenant.get("v1/Node", host)) for host in WORKERS)
+        join(tenant, new_host)
+        reboot_workers(tenant)
+        wait_until_workers_are_back(stage)
+        follow_on_a_terminal(shell, *wait_for_hosts)
+        follow(shell, between(text, "Step 6", "If a step"))
         assert {pod["spec"]["nodeName"] for pod in tenant.list("v1/Pod", "demo")} & set(HOSTS)
+        ((correction, _),) = between(text, "If a step", "Clean up")
+        shell.run(correction)
         follow(shell, steps(section(text, "## Clean up")))
 
     assert yaml.safe_load((shell.folder / "tenant-1.yaml").read_text()) == yaml.safe_load(dict(blocks(text))["yaml"])

@@ -17,6 +17,7 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.user_errors import user_errors
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.shell import quoted
+from dpu_operator.model.spec import ResourceSpec
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
@@ -65,7 +66,10 @@ def _run(options: InitOptions, request: InitRequest, infra: Access, plan: InitPl
             "If a disruption budget blocks, add a node on which the evicted pods can run. Then run this command again.",
         )
         return 4
-    show(f"Applied. When the operator is installed, run `dpu-operator add-tenant -f {quoted(request.file)}`.")
+    resource = plan.new_resource or request.in_file
+    consent = " --grant-consent" if ResourceSpec.of(resource).has_hosts else ""
+    command = f"dpu-operator add-tenant -f {quoted(request.file)}{consent}"
+    show("Applied. When the operator is installed, run:", f"  {command}")
     return 0
 
 

@@ -79,6 +79,10 @@ def _status(commands: Commands) -> None:
         "--wait", action="store_true", help="show the progress until all work is done, or until you have to act"
     )
     command.add_argument(
+        "--for", dest="goal", choices=("all", "dpus"),
+        help="with --wait: dpus waits only until the DPUs are configured, so that their hosts can join; default: all",
+    )  # fmt: skip
+    command.add_argument(
         "--timeout", metavar="DURATION", type=duration,
         help="with --wait: give up after this time, such as 90s, 45m or 1h30m; default: no limit",
     )  # fmt: skip

@@ -14,6 +14,8 @@ class StatusOptions(InfraOptions):
     unwell: bool = False
     watch: bool = False
     wait: bool = False
+    goal: str | None = None
+    """What to wait for: `dpus`, or else everything."""
     timeout: int | None = None
     """Seconds. None and 0 mean no limit."""
     output: str = "text"
@@ -21,6 +23,8 @@ class StatusOptions(InfraOptions):
     def conflicts(self) -> Iterator[str]:
         if self.timeout is not None and not self.wait:
             yield "--timeout is for --wait"
+        if self.goal and not self.wait:
+            yield "--for needs --wait"
 
 
 @dataclass(frozen=True, kw_only=True)

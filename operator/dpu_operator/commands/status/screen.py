@@ -13,7 +13,7 @@ from rich.segment import Segment
 from rich.table import Column, Table
 from rich.text import Text
 
-from dpu_operator.commands.status.plan import overview, verdict
+from dpu_operator.commands.status.plan import dpus_only, overview, verdict
 from dpu_operator.commands.status.plan.tenant import TenantStatus
 from dpu_operator.commands.status.plan.verdict import Outcome
 from dpu_operator.commands.status.wrapping import wrap
@@ -82,7 +82,7 @@ def _parts(tenants: Sequence[TenantStatus], width: int, *, unwell: bool, with_ta
             yield Text()
         yield from _summary(tenant, width)
         if with_tables:
-            yield from _table(tenant, unwell=unwell)
+            yield from _table(dpus_only.relevant_part(tenant), unwell=unwell)
 
 
 def _summary(tenant: TenantStatus, width: int) -> Iterator[Text]:
@@ -104,7 +104,7 @@ def _table(tenant: TenantStatus, *, unwell: bool) -> Iterator[RenderableType]:
     table = Table(*columns, box=None, padding=(0, 3, 0, 0), pad_edge=False)
     shown = overview.rows(records)
     for record in shown:
-        *names, status = overview.cells(record)
+        *names, status = overview.cells(tenant, record)
         table.add_row(*map(_text, names), _text(status, _STATE_COLORS.get(record.state, "")))
     yield Text()
     yield table

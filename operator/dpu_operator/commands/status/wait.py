@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from dpu_operator.commands.common.access import infra_access
 from dpu_operator.commands.status import fleet_reader, status, wrapping
@@ -32,7 +33,7 @@ def main(options: StatusOptions) -> int:
 
 async def run(options: StatusOptions) -> int:
     async with Cluster(infra_access(options)) as cluster:
-        waiter = _Waiter(cluster, options.tenant or "")
+        waiter = _Waiter(cluster, options.tenant or "", ignores_hosts=options.goal == "dpus")
         with _display(options) as display:
             try:
                 async with asyncio.timeout(options.timeout or None):
@@ -48,9 +49,10 @@ async def run(options: StatusOptions) -> int:
 class _Waiter:
     """Observes the tenants again and again, and remembers for how long each has had its outcome."""
 
-    def __init__(self, cluster: Cluster, selection: str) -> None:
+    def __init__(self, cluster: Cluster, selection: str, *, ignores_hosts: bool) -> None:
         self._cluster = cluster
         self._selection = selection
+        self._ignores_hosts = ignores_hosts
         self._clock = asyncio.get_running_loop().time
         self._began = self._clock()
         self._streaks: dict[str, Streak] = {}
@@ -103,7 +105,7 @@ class _Waiter:
         with contextlib.suppress(fleet_reader.NoResourceError):
             found = await status.read_tenants(self._cluster, self._selection, shows_progress=False)
         if found or (self.tenants and all(map(verdict.is_being_deleted, self.tenants))):
-            return found
+            return [replace(each, ignores_hosts=self._ignores_hosts) for each in found]
         raise fleet_reader.NoResourceError(self._selection)
 
     def _tolerate(self, error: UserError) -> None:

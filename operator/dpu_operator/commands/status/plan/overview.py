@@ -2,13 +2,12 @@
 
 from collections.abc import Sequence
 
-from dpu_operator.commands.status.plan import rollout
 from dpu_operator.commands.status.plan.tenant import TenantStatus, in_words, is_transition
 from dpu_operator.model.fields import map_at, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.prose import natural
 from dpu_operator.model.reasons import Reason
-from dpu_operator.model.service import Service
+from dpu_operator.model.service import MOVES, Service
 
 COLUMNS = ("DPU", "HOST", "AGENT", "STATUS")
 ROW_LIMIT = 50
@@ -30,12 +29,12 @@ def summary(tenant: TenantStatus) -> dict[str, str]:
     """Return the lines below a tenant's name, by their label."""
     dpus = tenant.dpus
     configured = sum(_agent(record) == Reason.READY for record in dpus)
+    lines = {"DPUs": f"{configured} of {len(dpus)} configured"}
+    if tenant.ignores_hosts:
+        return lines
     served = sum(record.service is Service.SERVED for record in dpus)
-    with_host = sum(bool(record.host) for record in tenant.records)
-    lines = {
-        "DPUs": f"{configured} of {len(dpus)} configured",
-        "Hosts": "unknown" if tenant.read_error else f"{served} of {with_host} served by a DPU",
-    }
+    named_hosts = {_host(tenant, record) for record in tenant.records} - {""}
+    lines["Hosts"] = "unknown" if tenant.read_error else f"{served} of {len(named_hosts)} served by a DPU"
     if hosts := map_at(tenant.config, "status", "hosts"):
         lines["Rollout"] = f"{hosts.get('done', 0)} of {hosts.get('total', 0)} in spec.hosts done"
     if version := text_at(tenant.config, "status", "tenantVersion"):
@@ -50,9 +49,15 @@ def rows(records: Sequence[Health]) -> list[Health]:
     return sorted(worst_first[:ROW_LIMIT], key=_name)
 
 
-def cells(record: Health) -> tuple[str, ...]:
+def cells(tenant: TenantStatus, record: Health) -> tuple[str, ...]:
     agent = _capitalized(in_words(_agent(record)))
-    return record.dpu or "<none>", record.host or "<none>", agent or "<none>", _capitalized(_status(record))
+    is_configured = tenant.ignores_hosts and record.cause is None
+    status = "Configured" if is_configured else _capitalized(_status(record))
+    return record.dpu or "<none>", _host(tenant, record) or "<none>", agent or "<none>", status
+
+
+def _host(tenant: TenantStatus, record: Health) -> str:
+    return record.host or tenant.rejected_hosts.get(record.dpu, "")
 
 
 def _status(record: Health) -> str:
@@ -60,8 +65,10 @@ def _status(record: Health) -> str:
     fact = record.fact(Subject.ROLLOUT)
     if cause is None:
         return "Serving, with a warning" if record.warning else "Serving"
+    if cause.reason == Reason.TENANT_NODE_UNKNOWN:
+        return "Host is not in the tenant"
     if fact and (record.awaits_hand_over or is_transition(cause) or _is_normal_step(fact, cause)):
-        return _rollout_status(fact)
+        return _rollout_status(fact, record)
     if record.awaits_hand_over:
         return "Host has its own network"
     return "Hand-over or take-back under way" if is_transition(cause) else in_words(cause.reason)
@@ -71,8 +78,9 @@ def _is_normal_step(fact: Fact, cause: Fact) -> bool:
     return fact.state is State.CHANGING and cause.state is not State.UNHEALTHY
 
 
-def _rollout_status(fact: Fact) -> str:
-    is_queued = fact.state is State.WAITING and not rollout.is_held(fact) and fact.reason != Reason.NOT_SELECTED
+def _rollout_status(fact: Fact, record: Health) -> str:
+    is_due = fact.reason in (Reason.HANDING_OVER, Reason.TAKING_BACK)
+    is_queued = is_due and record.host_service.work not in MOVES
     return "Host is queued" if is_queued else _OF_ROLLOUT.get(fact.reason, in_words(fact.reason))
 
 

@@ -15,6 +15,7 @@ from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
+from dpu_operator.plan.nodes.mapping import NodeMapping
 
 FAILURES = (Reason.HOST_MOVE_FAILED, Reason.VERIFICATION_FAILED)
 _SUBJECTS = list(Subject)
@@ -28,7 +29,10 @@ def is_held(fact: Fact) -> bool:
 class RolloutFacts:
     """The hosts of one resource's `spec.hosts`."""
 
-    def __init__(self, infra: InfraCluster, tenant: TenantCluster, records: Sequence[Health]) -> None:
+    def __init__(
+        self, infra: InfraCluster, tenant: TenantCluster, records: Sequence[Health], mapping: NodeMapping
+    ) -> None:
+        self._rejected_dpus = {host: dpu for dpu, host in mapping.rejected.items()}
         self._is_used = infra.spec.has_hosts
         self._settings = infra.spec.hosts
         self._nodes = {name_of(node): node for node in tenant.nodes}
@@ -74,6 +78,11 @@ class RolloutFacts:
     def _remedy(self, host: str, reason: str) -> str:
         """Return what to do, unless the operator's message has that already."""
         match reason:
+            case Reason.HOST_NOT_FOUND if host in self._rejected_dpus:
+                # `init` writes a name to both places.
+                dpu = quoted(self._rejected_dpus[host])
+                command = f"kubectl annotate node {dpu} --overwrite {TENANT_NODE_ANNOTATION}=HOST"
+                return f"Let that node join, or correct the name in spec.hosts and with `{command}`."
             case Reason.HOST_NOT_FOUND:
                 remedy = "Correct the name in spec.hosts, or let that node join the tenant."
                 others = [name for name in self._with_dpu if not self._is_listed(name)]

@@ -9,6 +9,7 @@ from typing import Any
 from dpu_operator.commands.status.plan import rollout
 from dpu_operator.commands.status.plan.releases import releases
 from dpu_operator.commands.status.plan.trouble import Trouble, independent_troubles, troubles, unread
+from dpu_operator.hosts.plan import status_report
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, name_of, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject
@@ -52,6 +53,10 @@ class TenantStatus:
     """The OVNKubeConfig itself."""
     read_error: str = ""
     """Why this command could not read the tenant cluster."""
+    rejected_hosts: Mapping[str, str] = field(default_factory=dict)
+    """By DPU, the host that it is mapped to but can't serve, such as one that does not exist."""
+    ignores_hosts: bool = False
+    """Whether the verdict and the summary are only about the DPUs' configuration."""
 
     @property
     def dpus(self) -> list[Health]:
@@ -62,6 +67,9 @@ class TenantStatus:
         shared = [trouble for trouble in self.troubles if not trouble.of_single_dpus]
         if any(fact.reason in rollout.FAILURES for fact in record.facts):
             shared = [trouble for trouble in shared if trouble.reason not in rollout.FAILURES]
+        if record.cause and record.cause.reason == Reason.HOST_NOT_READY:
+            # The rollout waits for this host, or is busy with others. Either would hide the host's own remedy.
+            shared = [trouble for trouble in shared if trouble.condition != status_report.TYPE]
         first = independent_troubles(shared) if shared and shared[0].comes_first else []
         if shared and record.state not in (State.UNHEALTHY, State.CHANGING):
             return [*(first or shared[:1])]
@@ -86,7 +94,7 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
     functions = capacity.by_dpu(infra, tenant, mapping.tenant_nodes)
     reports = {name_of(node): underlay.report_of(node) for node in members}
     settings = {dpu: each.card.settings for dpu, each in reports.items() if each and each.card and each.card.settings}
-    hosts = rollout.RolloutFacts(infra, tenant, health)
+    hosts = rollout.RolloutFacts(infra, tenant, health, mapping)
     return TenantStatus(
         infra.owner,
         troubles=(*unread(infra), *troubles(infra)),
@@ -98,6 +106,7 @@ def observe(infra: InfraCluster, tenant: TenantCluster) -> TenantStatus:
         pending=hosts.pending,
         config=infra.config,
         read_error="" if tenant.link.state is LinkState.UP else tenant.link.message,
+        rejected_hosts=mapping.rejected,
     )
 
 

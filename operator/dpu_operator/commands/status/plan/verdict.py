@@ -23,13 +23,13 @@ import enum
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from dpu_operator.commands.status.plan import rollout
+from dpu_operator.commands.status.plan import dpus_only, rollout
 from dpu_operator.commands.status.plan.tenant import TenantStatus
 from dpu_operator.commands.status.plan.trouble import Trouble, independent_troubles
 from dpu_operator.hosts.plan import status_report
 from dpu_operator.model.course import Course
 from dpu_operator.model.fields import condition, dig, list_at
-from dpu_operator.model.health import Fact, State
+from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.planned import Condition
 from dpu_operator.model.prose import counted
 from dpu_operator.model.reasons import Reason, known_reason
@@ -62,6 +62,7 @@ class TenantVerdict:
 
 def evaluate(tenant: TenantStatus) -> TenantVerdict:
     """Return the verdict for one observation."""
+    tenant = dpus_only.relevant_part(tenant)
     if interruptions := [each.message for each in tenant.troubles if each.reason in _INTERRUPTIONS]:
         return _verdict(Outcome.INTERRUPTED, interruptions)
     if is_being_deleted(tenant):
@@ -137,7 +138,15 @@ def _blockers(tenant: TenantStatus, lasting: Sequence[Trouble]) -> list[str]:
     covered = {fact.reason for fact in facts}
     if covered.intersection(rollout.FAILURES):
         covered.update(rollout.FAILURES)
+    repeated = _mappings_to_missing_hosts(tenant)
+    facts = [fact for fact in facts if fact not in repeated]
     return [*(each.message for each in lasting if each.reason not in covered), *(fact.text for fact in facts)]
+
+
+def _mappings_to_missing_hosts(tenant: TenantStatus) -> set[Fact | None]:
+    """Return the DPUs' facts that only repeat that a host of `spec.hosts` does not exist."""
+    missing = {host for host, fact in tenant.pending.items() if fact.reason == Reason.HOST_NOT_FOUND}
+    return {record.fact(Subject.MAPPING) for record in tenant.dpus if tenant.rejected_hosts.get(record.dpu) in missing}
 
 
 def _progress(tenant: TenantStatus) -> list[str]:

@@ -44,6 +44,13 @@ class Site(Clusters):
         self.own_network()
         self.rollout("HostAwaitsDpu", ("dpu-host1", "HostNotFound", "The tenant has no node."), names=["dpu-host1"])
 
+    def lack_host(self):
+        """Both the mapping and `spec.hosts` name a host that has not joined."""
+        del self.tenant(SPACE).objects[Ref(NODE, None, HOST)]
+        self.condition("NodesMapped", "False", "TenantNodeUnknown")
+        self.condition("Degraded", "True", "TenantNodeUnknown")
+        self.rollout("HostAwaitsDpu", (HOST, "HostNotFound", "The tenant has no node."))
+
     def cordon(self):
         self.own_network(unschedulable=True)
         self.rollout("HostCordoned", (HOST, "HostCordoned", f"{HOST} is cordoned."))

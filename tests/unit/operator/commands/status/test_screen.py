@@ -7,7 +7,8 @@ from dpu_operator.commands.status.plan import overview
 from dpu_operator.commands.status.screen import LiveView
 from dpu_operator.model.kinds import NODE
 from dpu_operator.model.objects import Ref
-from tests.unit.operator.commands.status.status_rig import run_status
+from dpu_operator.plan.nodes.host_label import PROGRESS
+from tests.unit.operator.commands.status.status_rig import patch_host, run_status
 from tests.unit.operator.commands.status.tenant_changes import HOST, SPACE, Site
 from tests.unit.operator.plan.partial.fleet_events import merged
 
@@ -42,6 +43,21 @@ async def test_summary_comes_before_a_narrow_table(site, capsys):
         "tenant-1-dpu-1   dpu-host-1   Ready   Host is cordoned",
         "tenant-1-dpu-2   dpu-host-2   Ready   Serving",
     ]
+
+
+async def test_missing_host_is_named_and_counted(site, capsys):
+    site.lack_host()
+    lines = await screen(capsys)
+    assert "  Hosts:    2 of 3 served by a DPU" in lines
+    assert "tenant-1-dpu-1   dpu-host-1   Ready   Host is not in the tenant" in lines
+
+
+async def test_host_is_queued_until_its_hand_over_begins(site, capsys):
+    site.own_network()
+    site.rollout("HandingOver", (HOST, "HandingOver", "Waiting for dpu-host-0 to return."))
+    assert (await screen(capsys))[-2].endswith("Host is queued")
+    patch_host(site, SPACE, {"metadata": {"annotations": {PROGRESS: "HandingOver"}}, "spec": {"unschedulable": True}})
+    assert (await screen(capsys))[-2].endswith("Handing over")
 
 
 async def test_wide_has_the_other_columns(site, capsys):

@@ -111,6 +111,34 @@ async def test_other_problem_ends_the_wait_after_the_work(site, capsys, cause):
     assert cause in capsys.readouterr().err.splitlines()[-3]
 
 
+@pytest.mark.parametrize("problem", [Site.lack_host, Site.cordon, failed_check])
+async def test_wait_for_dpus_ignores_their_hosts(site, problem):
+    updating(site)
+    problem(site)
+    command = start(goal="dpus", timeout=40)
+    assert await goes_on(command, 20)
+    site.condition("MachineConfigApplied", "True", "Applied")
+    assert await command == 0
+
+
+@pytest.mark.parametrize(
+    "problem",
+    [
+        lambda site: site.agent("Degraded", "The cause."),
+        lambda site: site.condition("TenantCredentialsValid", "False", "Expired"),
+        lambda site: site.condition("MachineConfigApplied", "False", "NodeDegraded"),
+        lambda site: site.condition("HostDrainProceeds", "False", "EvictionRefused"),
+    ],
+    ids=["agent", "credentials", "pool", "drain"],
+)
+async def test_wait_for_dpus_ends_at_what_holds_them_back(site, capsys, problem):
+    updating(site)
+    site.lack_host()
+    problem(site)
+    assert await start(goal="dpus", timeout=10) == 3
+    assert "The cause." in capsys.readouterr().err.splitlines()[-3]
+
+
 async def test_each_step_is_logged_once(site, capsys):
     command = start()
     for step in ("Draining.", "Rebooting."):

@@ -52,6 +52,22 @@ async def test_explain_knows_a_mistyped_name(site):
     assert HOST in error.value.hint
 
 
+async def test_name_that_init_has_mistyped_twice_is_one_problem(site):
+    site.lack_host()
+    (tenant,) = await status.read_tenants(site.infra, SPACE)
+    (message,) = verdict.evaluate(tenant).messages
+    assert f"in spec.hosts and with `kubectl annotate node {SPACE}-dpu-1 --overwrite " in message
+
+
+async def test_other_hosts_progress_does_not_hide_why_a_host_is_down(site):
+    site.own_network()
+    patch_host(site, SPACE, {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}})
+    site.rollout("HandingOver", ("dpu-host-0", "HandingOver", "Draining."))
+    cause, remedy = explain.text(*await find(site))[-2:]
+    assert cause == f"First cause: Node {HOST} runs its own ovnkube, but is not Ready."
+    assert "reboot the host" in remedy
+
+
 @pytest.mark.parametrize(("names", "reason"), [(["dpu-host-0"], "NotSelected"), ([HOST], None), (None, None)])
 async def test_unselected_host_has_a_fact(site, names, reason):
     site.own_network()
