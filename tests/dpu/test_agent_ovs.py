@@ -7,7 +7,8 @@ from contextlib import contextmanager
 import pytest
 
 from dpu_agent.loop.daemon import LoopTiming
-from dpu_agent.model.observation import HOST_MAC_KEY, HOST_OFPORT_KEY, OFFLOAD_MARK, OWNER
+from dpu_agent.model.observation import HOST_MAC_KEY, OFFLOAD_MARK, OWNER
+from dpu_agent.model.port_number import HOST_OFPORT_KEY
 from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
 from tools.virtual_dpu.dpu import (

@@ -9,7 +9,8 @@ import os
 
 import pytest
 
-from dpu_agent.model.observation import HOST_OFPORT_KEY, OWNER
+from dpu_agent.model.observation import OWNER
+from dpu_agent.model.port_number import HOST_OFPORT_KEY
 from tests.dpu.matrix.tenants import RealTenant, StandInTenant
 from tests.dpu.matrix.traffic_site import Site
 from tools.virtual_dpu import dpu

@@ -6,16 +6,8 @@ import pytest
 
 from dpu_agent.dpu.ovsdb.database import OvsDatabase
 from dpu_agent.machine import MachineError
-from dpu_agent.model.observation import (
-    HOST_OFPORT,
-    HOST_OFPORT_KEY,
-    OFFLOAD_MARK,
-    OWNER,
-    Interface,
-    OvnSettings,
-    Ovs,
-    OvsPort,
-)
+from dpu_agent.model.observation import OFFLOAD_MARK, OWNER, Interface, OvnSettings, Ovs, OvsPort
+from dpu_agent.model.port_number import HOST_OFPORT, HOST_OFPORT_KEY
 from tests.wire.ovs_relay import relay
 from tools.programs.ovs_server import TIMEOUT, OvsServer, ovs_server
 from tools.programs.waiting import eventually

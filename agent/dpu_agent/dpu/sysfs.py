@@ -15,10 +15,8 @@ from dpu_agent.dpu.syscalls import open_pidfd
 from dpu_agent.machine import MachineError, Wake, Watch
 from dpu_agent.model.observation import EarlyStage, Lacp, Netdev, Platform
 from dpu_agent.paths import Paths
+from dpu_shared.pci_ids import KNOWN_BLUEFIELDS, MELLANOX
 
-MELLANOX = "15b3"
-FUNCTIONS = frozenset({"a2d2", "a2d6", "a2dc", "a2df"})
-"""PCI ids of the network functions of BlueField-1, -2, -3 and -4 (mlx5_core_pci_table); VFs have others."""
 _ACPI_MARKS = (b"MLNXBF22", b"MLNXBF33")  # bfscripts' bffamily: BlueField-2, BlueField-3
 _PCI_ADDRESS = re.compile(r"[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]")
 _UP = 0x1  # IFF_UP
@@ -86,7 +84,7 @@ class MachineSysfs:
         found = []
         for folder in self._listing(self._paths.sys / "bus/pci/devices"):
             device = _hex(folder / "device")
-            if device not in FUNCTIONS or _hex(folder / "vendor") != MELLANOX or (folder / "physfn").exists():
+            if device not in KNOWN_BLUEFIELDS or _hex(folder / "vendor") != MELLANOX or (folder / "physfn").exists():
                 continue
             found.append((folder.name, device, _link_target(folder / "driver")))
         return tuple(sorted(found))

@@ -213,7 +213,7 @@ class Bridge:
     uplink: str | None = _added(None)
     """`external_ids:bridge-uplink`, which ovnkube uses to find the uplink. Empty if unset, None if not observed."""
     host_ofport: int | None = _added(None, rare=True)
-    """The number that the host's port gets when the agent adds it; see `HOST_OFPORT`. None if not observed."""
+    """The number that the host's port gets when the agent adds it; see `port_number`. None if not observed."""
     host_mac: str | None = _added(None, rare=True)
     """`external_ids:HOST_MAC_KEY`. Empty if unset, None if not observed."""
 
@@ -252,14 +252,6 @@ OWNER = "dpu-agent"
 OFFLOAD_MARK = "dpu-agent-hw-offload-set-under"
 """A key in Open_vSwitch's external_ids, written together with hw-offload. It identifies the ovs-vswitchd process that
 was running then, which needs a restart to apply the setting."""
-HOST_OFPORT = 60000
-"""The OpenFlow number of the host's port, unless the bridge has another in `external_ids:HOST_OFPORT_KEY`.
-
-ovnkube reads the number once, and sends the host's traffic there for as long as it runs (ovn-kubernetes,
-pkg/node/bridgeconfig/bridgeconfig.go, ConfigureBridgePorts). Open vSwitch gives a returning port a new number unless it
-requests one, and never assigns one above 32767 by itself (ofproto/ofproto.c, alloc_ofp_port).
-"""
-HOST_OFPORT_KEY = "dpu-host-ofport"
 HOST_MAC_KEY = "dpu-host-mac"
 """The host PF's MAC address, which ovnkube also reads once. Its pod watches this key instead of querying devlink, where
 a request can block for as long as the firmware hangs."""

@@ -1,4 +1,7 @@
-"""The steps that keep the host's port on the bridge, as ovnkube saw it when it started."""
+"""The steps that keep the host's port on the bridge, as ovnkube saw it when it started.
+
+The number that a new port requests is in `model.port_number`.
+"""
 
 from collections.abc import Iterator
 

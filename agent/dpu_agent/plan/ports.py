@@ -20,6 +20,7 @@ from dpu_agent.model.observation import (
     Rules,
     Unseen,
 )
+from dpu_shared.pci_ids import MELLANOX
 
 _UPLINK = re.compile(r"p(\d+)")
 _HOSTS = re.compile(r"(?:c(\d+))?pf(\d+)(?:vf(\d+))?")  # the kernel's; without `c` before 5.10 and from MLNX_OFED
@@ -60,7 +61,7 @@ def is_dpu(platform: Platform) -> bool:
     return (
         platform.acpi_bluefield
         or platform.product_name.startswith("BlueField")
-        or (platform.architecture == "aarch64" and platform.root_port_vendor == "15b3")
+        or (platform.architecture == "aarch64" and platform.root_port_vendor == MELLANOX)
     )
 
 

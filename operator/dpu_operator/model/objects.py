@@ -36,9 +36,6 @@ POD_FUNCTIONS = "openshift.io/podvf"
 NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 NODE_ENV = "ovnkube-node-env"
 """The ConfigMap with the variables and the binding of each DPU."""
-MELLANOX = "15b3"
-BLUEFIELDS = ("a2d6", "a2dc")
-"""PCI devices: BlueField-2 and -3, as their hosts see them."""
 RESOURCE_ANNOTATION = "k8s.v1.cni.cncf.io/resourceName"
 """On a NetworkAttachmentDefinition: the resource whose devices connect pods to that network."""
 SRIOV_NAMESPACE = "openshift-sriov-network-operator"

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from dpu_operator.model.fields import list_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
+from dpu_shared.pci_ids import MELLANOX, SUPPORTED_BLUEFIELDS
 
 
 def card_state(state: Obj) -> Obj:
@@ -12,7 +12,7 @@ def card_state(state: Obj) -> Obj:
     cards = [
         {"mac": text_at(interface, "mac").lower()}
         for interface in list_at(state, "status", "interfaces")
-        if text_at(interface, "vendor") == MELLANOX and text_at(interface, "deviceID") in BLUEFIELDS
+        if text_at(interface, "vendor") == MELLANOX and text_at(interface, "deviceID") in SUPPORTED_BLUEFIELDS
     ]
     meta = {k: state["metadata"][k] for k in ("name", "namespace", "resourceVersion") if k in state["metadata"]}
     return {

@@ -13,6 +13,7 @@ import yaml
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HASH_ANNOTATION, MANAGED_BY_LABEL, OWNER_ANNOTATION
+from dpu_shared.node_certificate import LIFETIME_HOURS
 
 PART_OF_LABEL = "app.kubernetes.io/part-of"
 
@@ -35,7 +36,9 @@ def _scripts() -> Mapping[str, str]:
     package = resources.files("dpu_operator")
     entries = (*package.joinpath("manifests", "scripts").iterdir(), *package.joinpath("switch_watcher").iterdir())
     files = sorted((entry for entry in entries if entry.name.endswith((".sh", ".py"))), key=lambda entry: entry.name)
-    return {entry.name: entry.read_text(encoding="utf-8") for entry in files}
+    texts = {entry.name: entry.read_text(encoding="utf-8") for entry in files}
+    texts["ovnkube.sh"] = texts["ovnkube.sh"].replace("@LIFETIME_HOURS@", str(LIFETIME_HOURS))
+    return texts
 
 
 def scripts() -> dict[str, str]:

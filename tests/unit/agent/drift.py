@@ -5,7 +5,6 @@ from dataclasses import replace
 from hypothesis import strategies as st
 
 from dpu_agent.model.observation import (
-    HOST_OFPORT,
     OWNER,
     Bridge,
     Configuration,
@@ -24,6 +23,7 @@ from dpu_agent.model.observation import (
     Rules,
     Unseen,
 )
+from dpu_agent.model.port_number import HOST_OFPORT
 from dpu_shared.host_config import HostConfig, Mode, Offload
 from dpu_shared.steps import Disruption
 from tests.unit.agent import example_machines as w

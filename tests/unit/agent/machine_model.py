@@ -4,15 +4,8 @@ from collections import Counter
 from dataclasses import replace
 from typing import assert_never
 
-from dpu_agent.model.observation import (
-    HOST_OFPORT,
-    OWNER,
-    EswitchMode,
-    Flavour,
-    Interface,
-    OvsPort,
-    Rules,
-)
+from dpu_agent.model.observation import OWNER, EswitchMode, Flavour, Interface, OvsPort, Rules
+from dpu_agent.model.port_number import HOST_OFPORT
 from dpu_agent.model.steps import (
     AddPort,
     InstallHostPortService,

@@ -10,18 +10,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from dpu_agent.machine import MachineError
-from dpu_agent.model.observation import (
-    HOST_MAC_KEY,
-    HOST_OFPORT,
-    HOST_OFPORT_KEY,
-    OFFLOAD_MARK,
-    OWNER,
-    Bridge,
-    Interface,
-    OvnSettings,
-    Ovs,
-    OvsPort,
-)
+from dpu_agent.model.observation import HOST_MAC_KEY, OFFLOAD_MARK, OWNER, Bridge, Interface, OvnSettings, Ovs, OvsPort
+from dpu_agent.model.port_number import HOST_OFPORT, HOST_OFPORT_KEY
 
 _OFFLOAD = "hw-offload"
 _UPLINK = "bridge-uplink"

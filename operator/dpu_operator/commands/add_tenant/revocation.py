@@ -19,11 +19,11 @@ from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.bindings import read_bindings
 from dpu_operator.plan.nodes.variables import current_assignments
-from dpu_operator.plan.ovnkube.node_certificates import LIFETIME
 from dpu_operator.plan.tenant import dpu_role
 from dpu_operator.plan.tenant.token_renewal import ACCOUNTS
 from dpu_shared import console
 from dpu_shared.errors import UserError
+from dpu_shared.node_certificate import LIFETIME
 
 TOKEN_CACHE = 12.0
 """Seconds until no API server accepts a deleted account's token. Each caches a success for ten seconds (kubernetes

@@ -9,8 +9,9 @@ from dpu_operator.hosts.plan import account_policies as limits
 from dpu_operator.model.kinds import CLUSTER_ROLE, CONFIG_MAP, LEASE, SIGNING_REQUEST, Obj
 from dpu_operator.model.objects import DPUS_ACCOUNT
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import node_user
-from dpu_operator.plan.ovnkube.node_certificates import LIFETIME, SIGNER, USER_PREFIX
+from dpu_operator.plan.ovnkube.node_certificates import SIGNER, USER_PREFIX
 from dpu_operator.plan.tenant.dpu_role import SHUT_OUT
+from dpu_shared.node_certificate import LIFETIME
 
 _HOST = f"request.userInfo.username.substring({len(USER_PREFIX)})"
 _IS_SHUT_OUT = f"(',' + params.metadata.?annotations[?'{SHUT_OUT}'].orValue('')).contains(',' + {_HOST} + '=')"

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from dpu_operator.hosts.model import host_problem
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated, normalize, reported
 from dpu_operator.plan.reports import report_on
+from dpu_shared.pci_ids import MELLANOX, SUPPORTED_BLUEFIELDS
 
 MAX_FUNCTIONS = 128
 """The most virtual functions per Mellanox port that the SR-IOV network operator accepts."""
@@ -94,7 +94,7 @@ def address_is_elsewhere(node: Obj, port: Port) -> bool:
 
 
 def is_bluefield(interface: Obj) -> bool:
-    return text_at(interface, "vendor") == MELLANOX and text_at(interface, "deviceID") in BLUEFIELDS
+    return text_at(interface, "vendor") == MELLANOX and text_at(interface, "deviceID") in SUPPORTED_BLUEFIELDS
 
 
 def other_mellanox(states: Sequence[Obj]) -> str:

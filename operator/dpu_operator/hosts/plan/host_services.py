@@ -14,6 +14,7 @@ from importlib import resources
 
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.delivery.machineconfig import TreeFile, file_entry
+from dpu_shared.pci_ids import MELLANOX, SUPPORTED_BLUEFIELDS
 
 UNITS = ("dpu-host-firewall.service", "dpu-host-rebind.service")
 
@@ -21,12 +22,20 @@ UNITS = ("dpu-host-firewall.service", "dpu-host-rebind.service")
 def files() -> list[Obj]:
     return [
         file_entry("/etc/nftables/dpu-host-firewall.nft", TreeFile(0o644, _read("dpu-host-firewall.nft"))),
-        file_entry("/usr/local/bin/dpu-host-rebind", TreeFile(0o755, _read("dpu-host-rebind.sh"))),
+        file_entry("/usr/local/bin/dpu-host-rebind", TreeFile(0o755, _rebind_script())),
     ]
 
 
 def units() -> list[Obj]:
     return [{"name": name, "enabled": True, "contents": _read(name).decode()} for name in UNITS]
+
+
+def _rebind_script() -> bytes:
+    """Return the script, with its comparison repeated for each supported card."""
+    comparison = '"${vendor}:${device}" == '
+    alternatives = " || ".join(f"{comparison}0x{MELLANOX}:0x{device}" for device in SUPPORTED_BLUEFIELDS)
+    template = _read("dpu-host-rebind.sh").decode()
+    return template.replace(f"{comparison}@MELLANOX@:@SUPPORTED_BLUEFIELDS@", alternatives).encode()
 
 
 @cache

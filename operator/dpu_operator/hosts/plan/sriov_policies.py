@@ -14,12 +14,13 @@ from dpu_operator.hosts.plan.names import PODS, POOL
 from dpu_operator.hosts.plan.ownership import is_ours
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import NODE, SRIOV_POLICY, Obj
-from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL, MELLANOX, SRIOV_NAMESPACE
+from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL, SRIOV_NAMESPACE
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.pool_state import role_label
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, hosts_command
 from dpu_operator.plan.objects import PART_OF_LABEL
+from dpu_shared.pci_ids import MELLANOX
 
 _RANGE = re.compile(r"#\d+-\d+")
 

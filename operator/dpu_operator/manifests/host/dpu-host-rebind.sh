@@ -14,7 +14,7 @@ is_bluefield_port() {
   local vendor device
   read -r vendor <"$1/vendor" || return
   read -r device <"$1/device" || return
-  [[ "${vendor}:${device}" == 0x15b3:0xa2d6 || "${vendor}:${device}" == 0x15b3:0xa2dc ]]
+  [[ "${vendor}:${device}" == @MELLANOX@:@SUPPORTED_BLUEFIELDS@ ]]
 }
 
 # A function with an override is the administrator's, who may have reserved it for vfio-pci, for example.

@@ -102,7 +102,7 @@ prove_identity() {
   identity=(
     --bootstrap-kubeconfig="${BOOTSTRAP_FILE}"
     --cert-dir="${CERT_DIR}"
-    --cert-duration=24h
+    --cert-duration=@LIFETIME_HOURS@h
     --k8s-apiserver="$(<"${BOOTSTRAP_DIR}/server")"
     --k8s-cacert="${BOOTSTRAP_DIR}/ca.crt"
   )

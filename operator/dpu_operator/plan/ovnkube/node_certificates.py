@@ -24,13 +24,11 @@ from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.objects import content_hash
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import has_returned_to_token
 from dpu_shared.errors import UserError
-from dpu_shared.node_certificate import ERROR, ISSUED, REQUEST, SIZE_LIMIT
+from dpu_shared.node_certificate import ERROR, ISSUED, LIFETIME, REQUEST, SIZE_LIMIT
 
 USER_PREFIX = "system:ovn-node:"
 GROUP = "system:ovn-nodes"
 SIGNER = "kubernetes.io/kube-apiserver-client"
-LIFETIME = dt.timedelta(days=1)
-"""As on the tenant's own nodes (cluster-network-operator, pkg/network/ovn_kubernetes.go)."""
 ERROR_LIMIT = 500
 _INVALID = (ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion)
 

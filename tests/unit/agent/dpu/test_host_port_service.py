@@ -8,7 +8,8 @@ import pytest
 from dpu_agent.api.address import PORT
 from dpu_agent.dpu.host_port_service import install, read_settings
 from dpu_agent.machine import MachineError
-from dpu_agent.model.observation import HOST_OFPORT, HOST_OFPORT_KEY, OFFLOAD_MARK, OWNER
+from dpu_agent.model.observation import OFFLOAD_MARK, OWNER
+from dpu_agent.model.port_number import HOST_OFPORT, HOST_OFPORT_KEY
 from dpu_agent.model.steps import InstallHostPortService
 from dpu_agent.plan.compose import plan
 from dpu_shared.host_config import PATH, Mode

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from dpu_agent.model.observation import HOST_OFPORT
+from dpu_agent.model.port_number import HOST_OFPORT
 from dpu_agent.model.steps import KeepPortNumber, PurgeFlows, RecordHostMac
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
