@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import NamedTuple, Protocol, assert_never
 
 from dpu_agent.machine import Machine, MachineError
-from dpu_agent.model.decision import Blocks, DpuPlan, Failure, Outcome
+from dpu_agent.model.decision import Blocks, DpuPlan, DpuProblem, Failure, Outcome
 from dpu_agent.model.observation import EswitchMode, Observation, Rules
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import (
@@ -230,6 +230,7 @@ def _reattach_bond(action: ReattachBond, machine: Machine) -> None:
 
 
 def _verify(step: Step, before: DpuPlan, observation: Observation, after: DpuPlan) -> _Check:
+    """Check that the new plan lacks the step because it is done, and not because it is blocked or can't be observed."""
     for again in (*after.steps, *after.held):
         if again.action == step.action:
             return _Check(
@@ -239,23 +240,30 @@ def _verify(step: Step, before: DpuPlan, observation: Observation, after: DpuPla
             )
     known = {problem.reason for problem in before.problems}
     for problem in after.problems:
-        # If a new problem blocks the step, its absence from the plan does not prove that it succeeded.
-        forbids = problem.blocks is Blocks.ALL or (
-            problem.blocks is Blocks.BRIDGE and isinstance(step.action, _BRIDGE_STEPS)
-        )
-        # Switchdev mode creates the representors, and they have their final names only after udev processes them.
-        forbids = forbids or (problem.reason == Reason.UDEV_PENDING and isinstance(step.action, SetSwitchdev))
-        forbids = forbids or (problem.reason == Reason.NETWORK_PENDING and step.disruption is not Disruption.NONE)
-        if forbids and problem.reason not in known:
+        if problem.reason not in known and _hides_result(problem, step):
             return _Check(done=False, message=problem.message, hint=problem.hint)
-    if not _is_observed(step.action, observation):
-        unseen = observation.unseen[0] if observation.unseen else None
-        return _Check(
-            done=False,
-            message=f"Could not verify the request to {step.action.what}" + (f": {unseen.message}" if unseen else "."),
-            hint=unseen.hint if unseen else "Run `dpu-agent observe` to see the machine's current state.",
-        )
-    return _Check(done=True)
+    if _is_observed(step.action, observation):
+        return _Check(done=True)
+    unverified = f"Could not verify the request to {step.action.what}"
+    if observation.unseen:
+        cause = observation.unseen[0]
+        return _Check(done=False, message=f"{unverified}: {cause.message}", hint=cause.hint)
+    hint = "Run `dpu-agent observe` to see the machine's current state."
+    return _Check(done=False, message=f"{unverified}.", hint=hint)
+
+
+def _hides_result(problem: DpuProblem, step: Step) -> bool:
+    """Return whether, with this problem, the step's absence from a plan does not prove that it succeeded."""
+    if problem.blocks is Blocks.ALL:
+        return True
+    if problem.blocks is Blocks.BRIDGE and isinstance(step.action, _BRIDGE_STEPS):
+        return True
+    if problem.reason == Reason.UDEV_PENDING:
+        # Switchdev mode creates the representors, and they have their final names only after udev processes them.
+        return isinstance(step.action, SetSwitchdev)
+    if problem.reason == Reason.NETWORK_PENDING:
+        return step.disruption is not Disruption.NONE
+    return False
 
 
 def _is_observed(action: Action, observation: Observation) -> bool:

@@ -112,13 +112,12 @@ class MachineSysfs:
             name = todo.pop()
             here = f"{self._paths.sys}/class/net/{name}"
             upper = tuple(each for each in _adjacent_links(here, "upper") if each in found)
-            kind = "" if name in card else _kind(here)
-            mode = _text(f"{here}/bonding/mode").partition(" ")[0] if kind == "bond" else ""
-            lacp = _lacp(here) if upper and name in card else Lacp.OK
-            found[name] = replace(found[name], upper=upper, kind=kind, bond_mode=mode, lacp=lacp)
-            for other in _adjacent_links(here, "lower") if kind == "bond" else ():
-                if other in found and not found[other].upper:
-                    found[other] = replace(found[other], upper=(name,))
+            found[name] = replace(found[name], upper=upper)
+            if name not in card:
+                _add_kind(found, name, here)
+            elif upper:
+                found[name] = replace(found[name], lacp=_lacp(here))
+            # An upper device that has its kind has been visited.
             todo += [each for each in upper if each not in card and not found[each].kind]
 
     def management_links(self, functions: Collection[str]) -> tuple[str, ...]:
@@ -232,6 +231,19 @@ def _is_ours(path: Path) -> bool:
 def _raise_exited() -> bool:
     """Stop the watch: a pidfd becomes readable only when the process has exited."""
     raise ProcessLookupError(errno.ESRCH, os.strerror(errno.ESRCH))
+
+
+def _add_kind(found: dict[str, Netdev], name: str, folder: str) -> None:
+    """Fill in the kind of an upper device. For a bond, also fill in its mode, and link its other members to it."""
+    kind = _kind(folder)
+    if kind != "bond":
+        found[name] = replace(found[name], kind=kind)
+        return
+    mode = _text(f"{folder}/bonding/mode").partition(" ")[0]
+    found[name] = replace(found[name], kind=kind, bond_mode=mode)
+    for member in _adjacent_links(folder, "lower"):
+        if member in found and not found[member].upper:
+            found[member] = replace(found[member], upper=(name,))
 
 
 def _netdev(folder: Path) -> Netdev | None:

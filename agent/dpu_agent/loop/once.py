@@ -1,4 +1,14 @@
-"""Applies the configuration once, retrying transient failures until a timeout."""
+"""Applies the configuration once, retrying transient failures until a timeout.
+
+Each pass plans from the latest observation, and then acts on the first row that applies:
+
+| State                                                     | Action                                               |
+| --------------------------------------------------------- | ---------------------------------------------------- |
+| steps remain that have not failed, nor need one that has  | execute them, and plan again at once                 |
+| a transient failure or problem remains, and there is time | wait, and make the transient failures eligible again |
+| the same, but at boot and only for an unused function     | the same, within `UNUSED_SECONDS`                    |
+| anything else                                             | return the result                                    |
+"""
 
 import gc
 import time
@@ -14,7 +24,7 @@ from dpu_agent.apply import Observer
 from dpu_agent.loop import lock
 from dpu_agent.loop.executor import Executor, Pipeline
 from dpu_agent.machine import Machine, MachineError, WaitBudget
-from dpu_agent.model.decision import DpuPlan, DpuProblem, Failure
+from dpu_agent.model.decision import DpuPlan, DpuProblem, Failure, Outcome
 from dpu_agent.model.observation import EswitchMode, Observation
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import Action, Step
@@ -96,10 +106,7 @@ def apply_once(
 
     """
     end = clock() + retry_for
-    done: list[Step] = []
-    failed: dict[Action, Failure] = {}
-    attempts: Counter[Action] = Counter()
-    successes = 0
+    progress = _Progress()
     last_reason = ""
     executor = Executor(
         who="dpu-agent apply",
@@ -118,40 +125,94 @@ def apply_once(
         plan = pipeline.plan(executor.seen)
         with suppress(MachineError):
             executor.keep(plan)
-        steps = tuple(step for step in plan.steps if step.action not in failed and not step.blocked_by(failed))
-        if steps := executor.prioritize(steps):
+        steps = executor.prioritize(progress.eligible_steps(plan))
+        if steps:
             outcome = executor.execute(plan, steps, timeout=max(0.0, end - clock()))
-            done.extend(outcome.done)
+            progress.record(outcome)
             if outcome.failure:
-                action = outcome.failure.step.action
-                attempts[action] += 1
-                failed[action] = replace(outcome.failure, attempts=attempts[action])
-                executor.observe()
+                executor.observe()  # the failed step may have had a partial effect
                 continue
-            successes += 1
-            if successes <= _MAX_PLANS:
+            if not progress.is_being_reverted:
                 continue
             plan = pipeline.plan(executor.observe())
-        failures = tuple(failed.values())
-        needed = boot.without_unused(plan, failures)
-        result = Result(executor.seen, plan, tuple(done), failures, boot.uplink, boot.is_postponed(*needed))
-        why, interval = _why_wait(*needed)
-        left = end - clock()
-        pause = wait
-        if not why and executor.budget:
-            why, interval = _why_wait(plan, failures)
-            # Leave time for the attempt itself, so that the result has the function's error and not a timeout.
-            left = min(left, executor.budget.seconds - interval)
-            pause = executor.wait_within_budget
-        if not why or left <= 0:
+
+        needed = boot.without_unused(plan, progress.failures)
+        result = Result(
+            executor.seen, plan, tuple(progress.done), progress.failures, boot.uplink, boot.is_postponed(*needed)
+        )
+        delay = _next_delay(executor, result, needed, left=end - clock(), sleep=wait)
+        if not delay.why or delay.left <= 0:
             return result
-        if why != last_reason:
-            observer.waiting(why, left)
-            last_reason = why
-        if pause(min(interval, left)):
+        if delay.why != last_reason:
+            observer.waiting(delay.why, delay.left)
+            last_reason = delay.why
+        is_stopping = delay.sleep(min(delay.interval, delay.left))
+        if is_stopping:
             return result
-        failed = {action: failure for action, failure in failed.items() if failure.terminal}
+        progress.forget_transient_failures()
         executor.observe()
+
+
+class _Progress:
+    """The steps that have succeeded or failed so far."""
+
+    def __init__(self) -> None:
+        self.done: list[Step] = []
+        self._failed: dict[Action, Failure] = {}
+        self._attempts: Counter[Action] = Counter()
+        self._successful_plans = 0
+
+    @property
+    def failures(self) -> tuple[Failure, ...]:
+        return tuple(self._failed.values())
+
+    @property
+    def is_being_reverted(self) -> bool:
+        return self._successful_plans > _MAX_PLANS
+
+    def eligible_steps(self, plan: DpuPlan) -> tuple[Step, ...]:
+        untried = (step for step in plan.steps if step.action not in self._failed)
+        return tuple(step for step in untried if not step.blocked_by(self._failed))
+
+    def record(self, outcome: Outcome) -> None:
+        self.done.extend(outcome.done)
+        if outcome.failure:
+            action = outcome.failure.step.action
+            self._attempts[action] += 1
+            self._failed[action] = replace(outcome.failure, attempts=self._attempts[action])
+        else:
+            self._successful_plans += 1
+
+    def forget_transient_failures(self) -> None:
+        self._failed = {action: failure for action, failure in self._failed.items() if failure.terminal}
+
+
+class _Delay(NamedTuple):
+    """The wait before the next attempt. `why` is empty if nothing is worth waiting for."""
+
+    why: str
+    interval: float
+    left: float
+    """Seconds until the timeout."""
+    sleep: Callable[[float], bool]
+
+
+def _next_delay(
+    executor: Executor,
+    result: Result,
+    needed: tuple[DpuPlan, tuple[Failure, ...]],
+    *,
+    left: float,
+    sleep: Callable[[float], bool],
+) -> _Delay:
+    """Choose what to wait for. What the host's network needs comes first, because only that gets the full timeout."""
+    why, interval = _why_wait(*needed)
+    if why or not executor.budget:
+        return _Delay(why, interval, left, sleep)
+    why, interval = _why_wait(result.plan, result.failures)
+    # Leave time for the attempt itself, so that the result has the function's error and not a timeout.
+    left_in_budget = executor.budget.seconds - interval
+    return _Delay(why, interval, min(left, left_in_budget), executor.wait_within_budget)
 
 
 class _Boot:

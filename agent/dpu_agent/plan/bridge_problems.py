@@ -74,29 +74,34 @@ def _bridge(observation: Observation, seen: BridgeState, name: str) -> Iterator[
             "On NVIDIA's system, first set OVS_DOCA to no in /etc/mellanox/mlnx-ovs.conf.",
             State.BLOCKED,
         )
-    if are_netdevs_unread(observation) or (not observation.functions and find_unseen(observation, "sysfs")):
+    are_functions_unread = not observation.functions and find_unseen(observation, "sysfs")
+    if are_netdevs_unread(observation) or are_functions_unread:
         return  # the card's netdevs cannot be identified
-    if not seen.uplinks and seen.foreign_netdevs and _has_unidentified_port(observation):
-        return  # one of them may be that port
-    if not seen.uplinks and any(not function.driver for function in observation.functions):
-        return  # the uplink's netdev has disappeared with the driver, which is a problem of its own
     if not seen.uplinks:
-        yield _foreign_uplink(observation, seen, name) if seen.foreign_netdevs else uplink_absent(observation, name)
+        yield from _no_uplink(observation, seen, name)
     elif seen.uplink is None:
-        yield _on_bridge(
-            Reason.SEVERAL_UPLINKS,
-            f"Bridge {name} has several ports of the card: {', '.join(uplink.name for uplink in seen.uplinks)}.",
-            "Keep only one of them on the bridge"
-            + (
-                ", or replace them with a kernel bond (such as bond0), not an Open vSwitch bond."
-                if _bondable(seen)
-                else "."
-            ),
-            State.BLOCKED,
-        )
+        yield _several_uplinks(seen, name)
     else:
         yield from _uplink_down(observation, seen.uplink, name)
         yield from bond_problems(observation, seen.uplink)
+
+
+def _no_uplink(observation: Observation, seen: BridgeState, name: str) -> Iterator[DpuProblem]:
+    if any(not function.driver for function in observation.functions):
+        return  # the uplink's netdev has disappeared with the driver, which is a problem of its own
+    if not seen.foreign_netdevs:
+        yield uplink_absent(observation, name)
+    elif not _has_unidentified_port(observation):  # otherwise one of those netdevs may be that port
+        yield _foreign_uplink(observation, seen, name)
+
+
+def _several_uplinks(seen: BridgeState, name: str) -> DpuProblem:
+    ports = ", ".join(uplink.name for uplink in seen.uplinks)
+    hint = "Keep only one of them on the bridge"
+    if _bondable(seen):
+        hint += ", or replace them with a kernel bond (such as bond0), not an Open vSwitch bond"
+    message = f"Bridge {name} has several ports of the card: {ports}."
+    return _on_bridge(Reason.SEVERAL_UPLINKS, message, f"{hint}.", State.BLOCKED)
 
 
 def _has_unidentified_port(observation: Observation) -> bool:
@@ -145,55 +150,16 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
     subjects = seen.uplink.functions if seen.uplink else able
     if not subjects or any(_ports_unknown(observation, function) for function in subjects):
         return
-    first = subjects[0].address
+    # The host PF's port comes with switchdev mode, so its absence means nothing before that.
     unset = [function.address for function in subjects if function.mode in (EswitchMode.LEGACY, EswitchMode.NONE)]
     if unset:
         if seen.uplink:
             yield _mode_pending(seen, seen.uplink, unset[0], config)
         return
     if seen.uplink:
-        if all(function.mode is EswitchMode.SWITCHDEV for function in subjects):
-            yield from offload_problems(observation, seen.uplink, config)
-        subjects = subjects[:1]  # the host uses one PF of a bond
-    hosts = [port for function in subjects for port in host_pfs(observation, function)]
-    if seen.uplink and hosts and not seen.host_pfs:
-        yield _on_bridge(
-            Reason.HOST_PF_ABSENT,
-            f"With the bond {seen.uplink.bond}, the host uses the card's first function, which is missing.",
-            "Look for mlx5_core and PCI errors in `journalctl -k`, and power-cycle the host.",
-            State.BLOCKED,
-        )
-    elif not hosts:
-        yield _on_bridge(
-            Reason.HOST_PF_ABSENT,
-            f"{' and '.join(f.address for f in subjects)} {'shows' if len(subjects) == 1 else 'show'} no port for the "
-            "host's PF, despite being in switchdev mode.",
-            (_HIDDEN if representors(observation) else _SEPARATED_HOST).format(address=first),
-            State.PROGRESSING,
-        )
-    elif seen.uplink and len(hosts) > 1:
-        yield _on_bridge(
-            Reason.SEVERAL_HOST_PFS,
-            f"{first} has {len(hosts)} host PFs ({', '.join(port.netdev or str(port.index) for port in hosts)}), "
-            "so the agent cannot determine which one belongs on the bridge.",
-            "Use a card with one host; multi-host and Socket Direct cards are not supported.",
-            State.BLOCKED,
-        )
-    elif seen.uplink and seen.representor is None and not are_netdevs_unread(observation):
-        yield _on_bridge(
-            Reason.HOST_PF_ABSENT,
-            f"The port of the host's PF on {first} has no network interface (in this network namespace).",
-            "See `devlink port show` and `ip netns`; the interface belongs in the machine's own namespace.",
-            State.PROGRESSING,
-        )
-    elif seen.uplink and seen.representor and is_rename_pending(observation, seen.representor):
-        yield _on_bridge(
-            Reason.HOST_PF_PENDING,
-            f"{seen.representor.netdev.name}, the representor of the host's PF, "
-            "must first be renamed by the udev rules.",
-            _pending_hint("under its new name", config),
-            State.PROGRESSING,
-        )
+        yield from _host_pf_of_uplink(observation, seen, seen.uplink, config)
+    elif not any(host_pfs(observation, function) for function in subjects):
+        yield _no_host_pf(observation, subjects)
     if seen.bridge and seen.other_hosts:
         yield DpuProblem(
             Reason.SEVERAL_HOST_PFS,
@@ -203,6 +169,61 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
             State.DEGRADED,
             Blocks.NOTHING,
         )
+
+
+def _host_pf_of_uplink(
+    observation: Observation, seen: BridgeState, uplink: Uplink, config: HostConfig
+) -> Iterator[DpuProblem]:
+    """Yield the uplink's offload problems, and the first thing that its host PF lacks: a port, a netdev, or a name."""
+    if all(function.mode is EswitchMode.SWITCHDEV for function in uplink.functions):
+        yield from offload_problems(observation, uplink, config)
+    first = uplink.functions[0]  # the host uses one PF of a bond
+    hosts = host_pfs(observation, first)
+    if not hosts:
+        yield _no_host_pf(observation, (first,))
+    elif not seen.host_pfs:
+        yield _on_bridge(
+            Reason.HOST_PF_ABSENT,
+            f"With the bond {uplink.bond}, the host uses the card's first function, which is missing.",
+            "Look for mlx5_core and PCI errors in `journalctl -k`, and power-cycle the host.",
+            State.BLOCKED,
+        )
+    elif len(hosts) > 1:
+        names = ", ".join(port.netdev or str(port.index) for port in hosts)
+        yield _on_bridge(
+            Reason.SEVERAL_HOST_PFS,
+            f"{first.address} has {len(hosts)} host PFs ({names}), "
+            "so the agent cannot determine which one belongs on the bridge.",
+            "Use a card with one host; multi-host and Socket Direct cards are not supported.",
+            State.BLOCKED,
+        )
+    elif seen.representor is None and not are_netdevs_unread(observation):
+        yield _on_bridge(
+            Reason.HOST_PF_ABSENT,
+            f"The port of the host's PF on {first.address} has no network interface (in this network namespace).",
+            "See `devlink port show` and `ip netns`; the interface belongs in the machine's own namespace.",
+            State.PROGRESSING,
+        )
+    elif seen.representor and is_rename_pending(observation, seen.representor):
+        yield _on_bridge(
+            Reason.HOST_PF_PENDING,
+            f"{seen.representor.netdev.name}, the representor of the host's PF, "
+            "must first be renamed by the udev rules.",
+            _pending_hint("under its new name", config),
+            State.PROGRESSING,
+        )
+
+
+def _no_host_pf(observation: Observation, subjects: tuple[PciFunction, ...]) -> DpuProblem:
+    addresses = " and ".join(function.address for function in subjects)
+    verb = "shows" if len(subjects) == 1 else "show"
+    hint = _HIDDEN if representors(observation) else _SEPARATED_HOST
+    return _on_bridge(
+        Reason.HOST_PF_ABSENT,
+        f"{addresses} {verb} no port for the host's PF, despite being in switchdev mode.",
+        hint.format(address=subjects[0].address),
+        State.PROGRESSING,
+    )
 
 
 def _mode_pending(seen: BridgeState, uplink: Uplink, address: str, config: HostConfig) -> DpuProblem:

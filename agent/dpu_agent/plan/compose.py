@@ -26,6 +26,7 @@ from dpu_agent.plan.host_port_service import host_port_service_steps
 from dpu_agent.plan.known_uplink import known_host_pf_macs
 from dpu_agent.plan.offline_host import describe_host_port, is_host_offline
 from dpu_agent.plan.ports import (
+    Representor,
     are_netdevs_unread,
     describe_user,
     expected_names,
@@ -303,21 +304,24 @@ def _describe_traffic(observation: Observation, function: PciFunction, stage: St
 
 
 def _names(observation: Observation, stage: Stage) -> Iterator[Step]:
-    for one in representors(observation):
-        if not rules_apply(observation, one) or one.netdev.awaits_udev:
+    for representor in representors(observation):
+        if not rules_apply(observation, representor):
+            continue
+        if representor.netdev.awaits_udev:
             continue  # udev is about to process it, which is reported as a problem and needs no step
-        if has_acceptable_name(one):
-            if not one.netdev.unmanaged:
-                yield Step(TriggerUdev(one.netdev.name), "It is not marked as unmanaged for NetworkManager.")
-        else:
-            used = in_use(observation, one.netdev)
-            names = " or ".join(expected_names(one.port)) or "as the rules require"
-            yield Step(
-                TriggerUdev(one.netdev.name),
-                f"It is not named {names}{'; it is in use, and renaming it interrupts its traffic' if used else ''}.",
-                Disruption.LINK_FLAP if used else Disruption.NONE,
-                at_boot=_next_boot_helps(observation, stage) or not used,
-            )
+        if not has_acceptable_name(representor):
+            yield _rename(observation, representor, stage)
+        elif not representor.netdev.unmanaged:
+            yield Step(TriggerUdev(representor.netdev.name), "It is not marked as unmanaged for NetworkManager.")
+
+
+def _rename(observation: Observation, representor: Representor, stage: Stage) -> Step:
+    action = TriggerUdev(representor.netdev.name)
+    names = " or ".join(expected_names(representor.port)) or "as the rules require"
+    if not in_use(observation, representor.netdev):
+        return Step(action, f"It is not named {names}.", Disruption.NONE, at_boot=True)
+    why = f"It is not named {names}; it is in use, and renaming it interrupts its traffic."
+    return Step(action, why, Disruption.LINK_FLAP, at_boot=_next_boot_helps(observation, stage))
 
 
 def _offload(ovs: Ovs, config: HostConfig) -> Iterator[Step]:

@@ -56,15 +56,15 @@ def _configuration(configuration: Configuration) -> Iterator[DpuProblem]:
         if configuration.assumed:
             yield _defaults_assumed(configuration.current)
         return
-    old = configuration.last_good is not None
-    yield DpuProblem(
-        Reason.CONFIG_INVALID if configuration.problem else Reason.CONFIG_MISSING,
-        (configuration.problem or "There is no configuration file on this machine.")
-        + (" The last good configuration remains in effect." if old else ""),
-        configuration.hint or (_WAIT_FOR_CONFIG if old else f"{_WAIT_FOR_CONFIG} {_TRY_DRY_RUN}"),
-        State.DEGRADED if old else State.BLOCKED,
-        Blocks.NOTHING if old else Blocks.ALL,
-    )
+    reason = Reason.CONFIG_INVALID if configuration.problem else Reason.CONFIG_MISSING
+    message = configuration.problem or "There is no configuration file on this machine."
+    if configuration.last_good is None:
+        hint = configuration.hint or f"{_WAIT_FOR_CONFIG} {_TRY_DRY_RUN}"
+        yield DpuProblem(reason, message, hint, State.BLOCKED, Blocks.ALL)
+    else:
+        message += " The last good configuration remains in effect."
+        hint = configuration.hint or _WAIT_FOR_CONFIG
+        yield DpuProblem(reason, message, hint, State.DEGRADED, Blocks.NOTHING)
 
 
 def _defaults_assumed(config: HostConfig) -> DpuProblem:
@@ -135,37 +135,51 @@ def _functions(observation: Observation, config: HostConfig | None, stage: Stage
     repaired regardless of the other function. So is an uplink that is known from an earlier boot.
     """
     found = functions(observation)
-    uplink = bridge_state(observation, config.bridge).uplink if config else None
-    in_service = uplink is not None and all(one.mode is EswitchMode.SWITCHDEV for one in uplink.functions)
-    known = known_uplink(observation)
-    usable = known is not None and all(one.driver == DRIVER for one in found if one.address in known.functions)
-    blocks = Blocks.NOTHING if in_service or usable else Blocks.ALL
-    missing = [] if find_unseen(observation, "sysfs") else _missing(found, observation.platform)
-    if missing:
+    is_uplink_usable = _is_uplink_in_switchdev(observation, config) or _known_uplink_has_driver(observation)
+    blocks = Blocks.NOTHING if is_uplink_usable else Blocks.ALL
+
+    is_bus_read = not find_unseen(observation, "sysfs")
+    missing = _missing(found, observation.platform)
+    if is_bus_read and missing:
+        ending = "." if found else _NIC_MODE
         yield DpuProblem(
             Reason.FUNCTION_MISSING,
             f"A physical function of the card is not on the PCI bus: {', '.join(missing)}.",
-            "Look for mlx5_core and PCI errors in `journalctl -k`, and power-cycle the host"
-            + ("." if found else _NIC_MODE),
+            f"Look for mlx5_core and PCI errors in `journalctl -k`, and power-cycle the host{ending}",
             State.BLOCKED,
             blocks,
         )
     for function in found:
         if function.driver != DRIVER:
-            yield DpuProblem(
-                Reason.FUNCTION_WITHOUT_DRIVER,
-                f"Function {function.address} "
-                + (
-                    f"is bound to {function.driver}, not {DRIVER}." if function.driver else f"is not bound to {DRIVER}."
-                ),
-                f"Unbind the function from {function.driver}, and bind it to {DRIVER}."
-                if function.driver
-                else f"See `journalctl -k -g {DRIVER}` for the cause, and bind the function to {DRIVER}.",
-                # At boot, the driver may still be probing the function.
-                State.PROGRESSING if stage is Stage.EARLY and not function.driver else State.BLOCKED,
-                blocks,
-                function.address,
-            )
+            yield _wrong_driver(function, stage, blocks)
+
+
+def _is_uplink_in_switchdev(observation: Observation, config: HostConfig | None) -> bool:
+    uplink = bridge_state(observation, config.bridge).uplink if config else None
+    if uplink is None:
+        return False
+    return all(function.mode is EswitchMode.SWITCHDEV for function in uplink.functions)
+
+
+def _known_uplink_has_driver(observation: Observation) -> bool:
+    known = known_uplink(observation)
+    if known is None:
+        return False
+    needed = [function for function in functions(observation) if function.address in known.functions]
+    return all(function.driver == DRIVER for function in needed)
+
+
+def _wrong_driver(function: PciFunction, stage: Stage, blocks: Blocks) -> DpuProblem:
+    if function.driver:
+        message = f"Function {function.address} is bound to {function.driver}, not {DRIVER}."
+        hint = f"Unbind the function from {function.driver}, and bind it to {DRIVER}."
+        state = State.BLOCKED
+    else:
+        message = f"Function {function.address} is not bound to {DRIVER}."
+        hint = f"See `journalctl -k -g {DRIVER}` for the cause, and bind the function to {DRIVER}."
+        # At boot, the driver may still be probing the function.
+        state = State.PROGRESSING if stage is Stage.EARLY else State.BLOCKED
+    return DpuProblem(Reason.FUNCTION_WITHOUT_DRIVER, message, hint, state, blocks, function.address)
 
 
 def _missing(found: tuple[PciFunction, ...], platform: Platform) -> list[str]:
