@@ -65,29 +65,46 @@ def _release(tenant: TenantCluster, reasons: list[str], *, wanted: str, needed: 
     """Find the ovnkube component for the DPUs' architecture in a release image."""
     for place in filter(lookups.allows, release_images(tenant, wanted, needed)):
         lookup = lookups.request(place, release=True)
-        if pending(lookup):
-            return Search(waits_for=place)
-        image = lookup.components.get(COMPONENT, "") if lookup else ""
         if lookup is None:
             return Search(reasons=(*reasons, f"{place} has not been looked up"))
-        if lookup.problem:
-            reasons.append(f"{place} could not be looked up: {problem_clause(lookup)}")
-        elif not same_release(lookup.version, wanted):
-            reasons.append(f"{place} is release {lookup.version[:40]!r}")
-        elif not image:
-            reasons.append(f"{place} has no {COMPONENT}")
-        elif not lookups.allows(image):
-            reasons.append(f"{COMPONENT} of {place} is not in an allowed repository")
-        else:
-            part = lookups.request(image)
-            if part is None or pending(part):
-                return Search(waits_for=f"{COMPONENT} of {place}")
-            # If the component cannot be looked up, rely on the architectures of the release image.
-            why = _unsuitable_reason(lookup if part.problem else part, needed)
-            if not why:
-                return Search(_by_digest(image, part), "release")
-            reasons.append(f"{COMPONENT} of {place} {why}")
+        if pending(lookup):
+            # A later place must not win only because its registry is faster.
+            return Search(waits_for=place)
+        if why := _unusable_release(place, lookup, wanted, lookups):
+            reasons.append(why)
+            continue
+        found = _component(place, lookup, needed, lookups)
+        if not found.reasons:
+            return found
+        reasons += found.reasons
     return Search(reasons=tuple(reasons))
+
+
+def _unusable_release(place: str, release: Lookup, wanted: str, lookups: Lookups) -> str:
+    """Return why a release image has no ovnkube component that may be used, or '' if it has one."""
+    if release.problem:
+        return f"{place} could not be looked up: {problem_clause(release)}"
+    if not same_release(release.version, wanted):
+        return f"{place} is release {release.version[:40]!r}"
+    image = release.components.get(COMPONENT)
+    if not image:
+        return f"{place} has no {COMPONENT}"
+    if not lookups.allows(image):
+        return f"{COMPONENT} of {place} is not in an allowed repository"
+    return ""
+
+
+def _component(place: str, release: Lookup, needed: set[str], lookups: Lookups) -> Search:
+    """Check that the release's ovnkube component has the needed architectures."""
+    image = release.components[COMPONENT]
+    component = lookups.request(image)
+    if component is None or pending(component):
+        return Search(waits_for=f"{COMPONENT} of {place}")
+    # If the component cannot be looked up, rely on the architectures of the release image.
+    evidence = release if component.problem else component
+    if why := _unsuitable_reason(evidence, needed):
+        return Search(reasons=(f"{COMPONENT} of {place} {why}",))
+    return Search(_by_digest(image, component), "release")
 
 
 def _pinned(image: str, source: str, lookups: Lookups) -> Search:

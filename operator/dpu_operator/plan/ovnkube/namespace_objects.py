@@ -59,6 +59,24 @@ class Desired:
     """Informational messages about the variables of individual DPUs."""
 
 
+@dataclass(slots=True)
+class _Draft:
+    """The fields of `Desired` while they are collected."""
+
+    objects: list[Obj]
+    problems: list[Problem]
+    keep: set[Ref]
+    omitted: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+    node_remarks: tuple[str, ...] = ()
+
+    def leave_unchanged(self, ref: Ref, why: Problem | None = None) -> None:
+        """Keep the live object. One problem can hold back several objects, but is reported once."""
+        self.keep.add(ref)
+        if why and why not in self.problems:
+            self.problems.append(why)
+
+
 def possible_objects(namespace: str) -> frozenset[Ref]:
     """Return every object that the operator may own in the namespace, in any topology."""
     copied = (TenantKey.OVNKUBE_CONFIG, TenantKey.ROOT_CA, TenantKey.OVN_CA, TenantKey.OVN_CERT)
@@ -104,58 +122,92 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
         )
     topology = detection.topology
     copies, problems = copy_objects(infra, tenant, topology)
-    keep = set(kept_copies(infra.namespace, tenant, topology))
-    objects = [service_account(infra), role_binding(infra), *copies]
+    draft = _Draft(
+        objects=[service_account(infra), role_binding(infra), *copies],
+        problems=problems,
+        keep=set(kept_copies(infra.namespace, tenant, topology)),
+    )
 
     # If the old image keeps running because there is no new one, it needs the settings of its own release.
-    release = image.version if image.source == "running" else ""
-    settings = _settings(infra, tenant, release or detection.version, topology)
-    if isinstance(settings, DpuSettings):
-        objects.append(dpu_conf_map(infra, settings))
-    else:
-        keep.add(Ref(CONFIG_MAP, infra.namespace, DPU_CONF))
-        problems += [settings] if settings else []
-    objects.append(scripts_map(infra))
+    running_release = image.version if image.source == "running" else ""
+    settings = _settings(infra, tenant, running_release or detection.version, topology)
+    conf = _add_settings(draft, infra, settings)
+    draft.objects.append(scripts_map(infra))
 
-    node_remarks: tuple[str, ...] = ()
-    if mapping.unknown or mapping.bindings.problem:
-        keep.add(node_env_ref(infra.namespace))
-    else:
-        # The pods keep this one if there are no new settings.
-        conf = infra.live.get(Ref(CONFIG_MAP, infra.namespace, DPU_CONF))
-        mode = gateway_mode(
-            settings.conf if isinstance(settings, DpuSettings) else text_at(conf, "data", "ovnkube.conf")
-        )
-        host_label = text_at(dpu_host_label(tenant), "key")
-        network = TenantNetwork(topology, mode, tenant.nodes, host_label)
-        variables = node_env(infra, mapping, network, binds=uses_certificates(infra))
-        objects.append(variables.config_map)
-        problems += variables.problems
-        node_remarks = tuple(variables.remarks)
+    host_label = text_at(dpu_host_label(tenant), "key")
+    network = TenantNetwork(topology, gateway_mode(conf), tenant.nodes, host_label)
+    _add_variables(draft, infra, mapping, network)
 
     identity = find_identity(tenant, detection)
-    node_identity = identity.method is IdentityMethod.BOOTSTRAP
-    bootstrap = identity.problem or bootstrap_secret(infra, node_identity=node_identity, tenant_id=tenant_id)
-    if isinstance(bootstrap, dict) and infra.node_credential_unverified:
-        bootstrap = _unless_changed(infra, bootstrap)
-    if isinstance(bootstrap, dict):
-        objects.append(bootstrap)
+    bootstrap = _bootstrap(infra, identity, tenant_id)
+    if isinstance(bootstrap, Problem):
+        draft.leave_unchanged(current_ref(infra), bootstrap)
+        draft.leave_unchanged(daemon_set_ref(infra.namespace))
+    else:
+        draft.objects.append(bootstrap)
+        # The DaemonSet comes last, because its pods mount the other objects and carry their hashes.
         operand = _operand(
-            infra, tenant, topology=topology, settings=settings, image=image, objects=objects, method=identity.method,
+            infra,
+            tenant,
+            topology=topology,
+            settings=settings,
+            image=image,
+            objects=draft.objects,
+            method=identity.method,
             at_once=at_once,
-        )  # fmt: skip
-    else:
-        keep.add(current_ref(infra))
-        operand = bootstrap
-    if isinstance(operand, Problem):
-        keep.add(daemon_set_ref(infra.namespace))
-        problems += [operand] if operand not in problems else []
-    else:
-        objects.append(operand)
-    problems += [*mislabelled(infra.pool.object, infra.nodes), *unlabelled(members)]
-    omitted, notes = (settings.omitted, settings.notes) if isinstance(settings, DpuSettings) else ((), ())
-    notes = (*notes, detection.note) if detection.note else notes
-    return Desired(tuple(objects), tuple(problems), frozenset(keep), omitted, identity, notes, node_remarks)
+        )
+        if isinstance(operand, Problem):
+            draft.leave_unchanged(daemon_set_ref(infra.namespace), operand)
+        else:
+            draft.objects.append(operand)
+
+    draft.problems += [*mislabelled(infra.pool.object, infra.nodes), *unlabelled(members)]
+    if detection.note:
+        draft.notes += (detection.note,)
+    return Desired(
+        objects=tuple(draft.objects),
+        problems=tuple(draft.problems),
+        keep=frozenset(draft.keep),
+        omitted=draft.omitted,
+        identity=identity,
+        notes=draft.notes,
+        node_remarks=draft.node_remarks,
+    )
+
+
+def _add_settings(draft: _Draft, infra: InfraCluster, settings: DpuSettings | Problem | None) -> str:
+    """Add the DPUs' ovnkube.conf, or keep the live one. Return the text that the pods will have."""
+    if isinstance(settings, DpuSettings):
+        draft.objects.append(dpu_conf_map(infra, settings))
+        draft.omitted = settings.omitted
+        draft.notes = settings.notes
+        return settings.conf
+    ref = Ref(CONFIG_MAP, infra.namespace, DPU_CONF)
+    draft.leave_unchanged(ref, settings)
+    return text_at(infra.live.get(ref), "data", "ovnkube.conf")
+
+
+def _add_variables(draft: _Draft, infra: InfraCluster, mapping: NodeMapping, network: TenantNetwork) -> None:
+    if mapping.unknown or mapping.bindings.problem:
+        draft.leave_unchanged(node_env_ref(infra.namespace))  # the condition NodesMapped has the reason
+        return
+    variables = node_env(infra, mapping, network, binds=uses_certificates(infra))
+    draft.objects.append(variables.config_map)
+    draft.problems += variables.problems
+    draft.node_remarks = tuple(variables.remarks)
+
+
+def _bootstrap(infra: InfraCluster, identity: Identity, tenant_id: str) -> Obj | Problem:
+    """Return the Secret with the DPUs' kubeconfig, or why it can't be written now."""
+    if identity.problem:
+        return identity.problem
+    node_identity = identity.method is IdentityMethod.BOOTSTRAP
+    secret = bootstrap_secret(infra, node_identity=node_identity, tenant_id=tenant_id)
+    if isinstance(secret, Problem):
+        return secret
+    if infra.node_credential_unverified:
+        return _unless_changed(infra, secret)
+    return secret
 
 
 def _unless_changed(infra: InfraCluster, bootstrap: Obj) -> Obj | Problem:
