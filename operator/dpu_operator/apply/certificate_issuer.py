@@ -10,10 +10,12 @@ import dataclasses
 import datetime as dt
 import logging
 from collections.abc import Callable, Iterable
+from functools import partial
 
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.concurrency import AT_ONCE, cancel_and_wait
+from dpu_operator.kube.concurrency import AT_ONCE
+from dpu_operator.kube.worker import Worker
 from dpu_operator.model.fields import condition, text_at
 from dpu_operator.model.kinds import NODE, SIGNING_REQUEST, Obj
 from dpu_operator.model.objects import Ref, ref_of
@@ -31,26 +33,22 @@ POLLS = (0.1, 0.2, 0.5, 1.0, 3.0)
 """Seconds before each read of a request that the tenant has not signed yet."""
 
 
-class CertificateIssuer:
+class CertificateIssuer(Worker):
     """Runs a task for each DPU with an order. `connect` returns a new client for the tenant."""
 
     def __init__(self, infra: Cluster, connect: Callable[[Access], Cluster], clock: Callable[[], dt.datetime]) -> None:
+        super().__init__()
         self._infra = infra
         self._connect = connect
         self._clock = clock
         self._orders: dict[str, tuple[CertificateOrder, Access]] = {}
-        self._tasks: dict[str, asyncio.Task[None]] = {}
         self._slots = asyncio.Semaphore(AT_ONCE)
 
     def offer(self, orders: Iterable[CertificateOrder], access: Access | None) -> None:
         """Replace the orders. `access` is the account that may impersonate the hosts' kubelets."""
         self._orders = {order.dpu: (order, access) for order in orders} if access else {}
-        self._tasks = {dpu: task for dpu, task in self._tasks.items() if not task.done()}
-        for dpu in self._orders.keys() - self._tasks.keys():
-            self._tasks[dpu] = asyncio.create_task(self._serve(dpu), name=f"certificate of {dpu}")
-
-    async def cancel(self) -> None:
-        await cancel_and_wait(*self._tasks.values())
+        for dpu in self._orders:
+            self._start(f"certificate of {dpu}", partial(self._serve, dpu))
 
     async def _serve(self, dpu: str) -> None:
         while True:

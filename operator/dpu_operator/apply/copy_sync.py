@@ -5,15 +5,15 @@ decides which copies can be written at once, and `Copier` writes them. A full re
 that failed here.
 """
 
-import asyncio
 import logging
 from collections.abc import Callable, Mapping
+from functools import partial
 
 from dpu_operator import plan as planning
 from dpu_operator.apply.executor import FailedStep, apply
 from dpu_operator.kube.client import Cluster, ClusterError
-from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.throttle import Throttle
+from dpu_operator.kube.worker import Worker
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import Obj
@@ -26,7 +26,7 @@ from dpu_operator.plan.ovnkube import tenant_copies
 logger = logging.getLogger(__name__)
 
 
-class Copier:
+class Copier(Worker):
     """Applies the newest version of each copy, with one write at a time per copy. Intermediate versions are skipped.
 
     Args:
@@ -37,44 +37,31 @@ class Copier:
     """
 
     def __init__(self, cluster: Cluster, throttle: Throttle, *, wrote: Callable[[Ref, Obj | None], None]) -> None:
+        super().__init__()
         self._throttle = throttle
         self._cluster = cluster
         self._wrote = wrote
         self._waiting: dict[Ref, Callable[[], Apply]] = {}
-        self._tasks: dict[Ref, asyncio.Task[None]] = {}
-        self._closed = False
 
     def offer(self, ref: Ref, step: Callable[[], Apply]) -> None:
         """Queue a write, replacing any queued write for the same object."""
-        if self._closed:  # a watch that is being closed may bring one more event
-            return
         self._waiting[ref] = step
-        if ref not in self._tasks:
-            self._tasks[ref] = asyncio.create_task(self._work(ref), name=f"copy {ref}")
+        self._start(f"copy {ref}", partial(self._work, ref))
 
     async def _work(self, ref: Ref) -> None:
-        try:
-            while (make := self._waiting.pop(ref, None)) is not None and not self._throttle.throttled_for:
-                step = make()
-                self._throttle.charge_write(step.object)
-                try:
-                    self._wrote(ref, await apply(step, self._cluster))
-                except ClusterError as error:
-                    # The reconcile that follows sees the difference, tries again and reports.
-                    logger.debug("%s", FailedStep(step, error).message)
-        finally:
-            del self._tasks[ref]
+        while make_step := self._waiting.pop(ref, None):
+            if self._throttle.throttled_for:
+                return
+            step = make_step()
+            self._throttle.charge_write(step.object)
+            try:
+                self._wrote(ref, await apply(step, self._cluster))
+            except ClusterError as error:
+                # The reconcile that follows sees the difference, tries again and reports.
+                logger.debug("%s", FailedStep(step, error).message)
 
-    async def close(self) -> None:
-        """Cancel, and accept no more offers."""
-        self._closed = True
-        await self.cancel()
-
-    async def cancel(self) -> None:
-        """Abandon the writes that are waiting or in progress."""
+    def _drop_queue(self) -> None:
         self._waiting.clear()
-        await cancel_and_wait(*self._tasks.values())
-        self._tasks.clear()  # a task that had not started has not removed itself
 
 
 class CopySync:
@@ -121,11 +108,3 @@ class CopySync:
 
     def _live(self, ref: Ref) -> Obj | None:
         return self._watches.namespace.get(ref).object
-
-    async def cancel(self) -> None:
-        """Abandon the copies that are waiting or being written."""
-        await self._copier.cancel()
-
-    async def close(self) -> None:
-        """Cancel, and write no more."""
-        await self._copier.close()

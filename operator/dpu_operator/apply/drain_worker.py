@@ -7,13 +7,14 @@ import asyncio
 import logging
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import nullcontext
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from dpu_operator.apply.eviction import EvictionState, evict
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.concurrency import cancel_and_wait
+from dpu_operator.kube.concurrency import map_concurrently
+from dpu_operator.kube.worker import Worker
 from dpu_operator.model.fields import dig, name_of
 from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.objects import CORDONED
@@ -63,7 +64,7 @@ DrainSlots = defaultdict[str, asyncio.Lock]
 """One lock per tenant, held while a host is cordoned. Two OVNKubeConfigs for the same tenant plan independently."""
 
 
-class DrainWorker:
+class DrainWorker(Worker):
     """Executes each host step of a plan once, then triggers a new plan for whatever remains.
 
     Args:
@@ -84,13 +85,12 @@ class DrainWorker:
         post_event: Callable[[NodeNote, Cluster], Awaitable[None]],
         wrote: Callable[[Patch, Obj | None], None],
     ) -> None:
+        super().__init__()
         self._infra = infra
         self._locks = locks
         self._post_event = post_event
         self._wrote = wrote
         self._on_change = on_change
-        self._task: asyncio.Task[None] | None = None
-        self._closed = False
         self._done: dict[tuple[Ref, str], float] = {}
         """The event loop time of each recently completed step, by object and reason."""
         self._evicted: set[Evict] = set()
@@ -111,77 +111,86 @@ class DrainWorker:
         steps = tuple(steps)
         self._evicted &= {step for step in steps if isinstance(step, Evict)}
         steps = tuple(step for step in steps if not (isinstance(step, Evict) and step in self._evicted))
-        if steps and self._task is None and not self._closed:
-            self._task = asyncio.create_task(self._work(steps, tenant), name="hosts of DPUs")
-        elif not steps:
+        if steps:
+            self._start("hosts of DPUs", partial(self._work, steps, tenant))
+        else:
             self.refusals = {}
             self.forbidden = frozenset()
 
     async def _work(self, steps: tuple[HostStep, ...], tenant: Cluster | None) -> None:
-        slots = asyncio.Semaphore(AT_ONCE)
-
-        async def limited(step: HostStep) -> _Outcome:
-            async with slots:
-                return await self._execute_step(step, tenant)
-
+        """Execute the steps. No offer is accepted until this returns, so its pauses limit the rate of retries."""
         now = asyncio.get_running_loop().time()
         self._done = {what: at for what, at in self._done.items() if at + AGAIN > now}
-        try:
-            if any((step.ref, step.why) in self._done for step in steps):
-                await asyncio.sleep(AGAIN)  # another controller keeps reverting this step
-            results = await asyncio.gather(*(limited(step) for step in steps))
-            self._done |= {(step.ref, step.why): now for step, each in zip(steps, results, strict=True) if not each.why}
-            refused = {each.subject: each.why for each in results if each.subject}
-            changed = refused != self.refusals
-            self.refusals = refused
-            self.forbidden = frozenset(each.subject for each in results if each.forbidden)
-            if refused and changed:
-                self._on_change()  # update the status now; new steps wait until this task ends
-            if refused or any(each.why is FAILED for each in results):
-                await asyncio.sleep(AGAIN)
-            elif any(each.why is LATE for each in results):
-                await asyncio.sleep(SETTLING)
-        finally:
-            self._task = None
+        if any((step.ref, step.why) in self._done for step in steps):
+            await asyncio.sleep(AGAIN)  # another controller keeps reverting this step
+
+        outcomes = await map_concurrently(partial(self._execute_step, tenant=tenant), steps, AT_ONCE)
+        for step, outcome in zip(steps, outcomes, strict=True):
+            if not outcome.why:
+                self._done[step.ref, step.why] = now
+        self._record_refusals(outcomes)
+
+        if any(outcome.subject or outcome.why is FAILED for outcome in outcomes):
+            await asyncio.sleep(AGAIN)
+        elif any(outcome.why is LATE for outcome in outcomes):
+            await asyncio.sleep(SETTLING)
         self._on_change()
 
+    def _record_refusals(self, outcomes: Sequence[_Outcome]) -> None:
+        before = self.refusals
+        self.refusals = {outcome.subject: outcome.why for outcome in outcomes if outcome.subject}
+        self.forbidden = frozenset(outcome.subject for outcome in outcomes if outcome.forbidden)
+        if self.refusals and self.refusals != before:
+            self._on_change()  # the status need not wait for the pause before the retry
+
     async def _execute_step(self, step: HostStep, tenant: Cluster | None) -> _Outcome:
-        in_tenant = not isinstance(step, Patch) or step.in_tenant
-        cluster = tenant if in_tenant else self._infra
+        cluster = tenant if _is_in_tenant(step) else self._infra
         if cluster is None:
             return _Outcome(LATE)
         if isinstance(step, Evict):
-            outcome = await _evict(step, cluster)
-            if step.is_polled and outcome.why in ("", LATE):
-                self._evicted.add(step)
-            return outcome
-        if isinstance(step, Patch) and (obstacle := await _check_preconditions(step, self._infra, tenant)):
-            return obstacle
-        budget = step.budget if isinstance(step, Patch) else None
+            return await self._evict_once(step, cluster)
+        if isinstance(step, Patch):
+            obstacle = await _check_preconditions(step, self._infra, tenant)
+            return obstacle or await self._patch(step, cluster)
         try:
-            async with self._locks[cluster.access.host] if budget else nullcontext():
-                if budget and not recounted(budget, await cordoned_nodes(cluster)).room(Work.DRAIN, step.ref.name):
-                    return _Outcome(LATE)
-                patched = await _send(step, cluster)
+            await _send(step, cluster)
         except ClusterError as error:
-            return _handle_failure(step, error, _subject(step) if in_tenant else "")
-        logger.info("%s%s: %s %s", step.ref, " in the tenant" if in_tenant else "", _past_tense(step), step.why)
-        if isinstance(step, Patch) and patched is not None:
-            meta = patched["metadata"]
-            self._wrote(step, None if meta.get("deletionTimestamp") and not meta.get("finalizers") else patched)
-        if isinstance(step, Patch) and step.note:
+            return _handle_failure(step, error, _subject(step))
+        _log_success(step)
+        return _Outcome()
+
+    async def _evict_once(self, step: Evict, tenant: Cluster) -> _Outcome:
+        outcome = await _evict(step, tenant)
+        is_gone = outcome.why in ("", LATE)
+        if step.is_polled and is_gone:
+            self._evicted.add(step)
+        return outcome
+
+    async def _patch(self, step: Patch, cluster: Cluster) -> _Outcome:
+        try:
+            patched = await self._patch_within_budget(step, cluster)
+        except ClusterError as error:
+            return _handle_failure(step, error, _subject(step))
+        if patched is None:
+            return _Outcome(LATE)
+        _log_success(step)
+        metadata = patched["metadata"]
+        is_deleted = metadata.get("deletionTimestamp") and not metadata.get("finalizers")
+        self._wrote(step, None if is_deleted else patched)
+        if step.note:
             await self._post_event(step.note, cluster)
         return _Outcome()
 
-    async def close(self) -> None:
-        """Cancel, and accept no more offers."""
-        self._closed = True
-        await self.cancel()
-
-    async def cancel(self) -> None:
-        """Stop at once. The next plan continues from the state of the clusters."""
-        await cancel_and_wait(self._task)
-        self._task = None
+    async def _patch_within_budget(self, step: Patch, cluster: Cluster) -> Obj | None:
+        """Return the patched object, or None if the patch would make one host too many unavailable."""
+        if step.budget is None:
+            return await cluster.merge_patch(step.ref, step.body)
+        # The plan may not have seen another resource's cordon. So count again, and keep the lock until ours is written.
+        async with self._locks[cluster.access.host]:
+            budget = recounted(step.budget, await cordoned_nodes(cluster))
+            if not budget.room(Work.DRAIN, step.ref.name):
+                return None
+            return await cluster.merge_patch(step.ref, step.body)
 
 
 async def _evict(step: Evict, tenant: Cluster) -> _Outcome:
@@ -270,7 +279,7 @@ async def _give_back(step: HostStep, tenant: Cluster) -> None:
         if not (error.not_found or error.conflict):
             raise
     else:
-        logger.info("%s in the tenant: %s %s", step.ref, _past_tense(step), step.why)
+        _log_success(step)
 
 
 async def _maintenances(tenant: Cluster) -> Sequence[Obj]:
@@ -298,23 +307,31 @@ async def is_empty(host: str, tenant: Cluster) -> bool:
     return bool(dig(node, "spec", "unschedulable")) and not pods_to_evict(pods, node)
 
 
+def _is_in_tenant(step: HostStep) -> bool:
+    return step.in_tenant if isinstance(step, Patch) else True
+
+
 def _subject(step: HostStep) -> str:
+    """Return the name under which the status reports a refusal, or an empty string for a step in infra."""
+    if not _is_in_tenant(step):
+        return ""
     if isinstance(step, Apply):
         return str(step.object["spec"]["nodeName"])
     return step.ref.name
 
 
-def _past_tense(step: HostStep) -> str:
-    return "deleted." if isinstance(step, Delete) else "changed."
+def _log_success(step: HostStep) -> None:
+    where = " in the tenant" if _is_in_tenant(step) else ""
+    verb = "deleted" if isinstance(step, Delete) else "changed"
+    logger.info("%s%s: %s. %s", step.ref, where, verb, step.why)
 
 
-async def _send(step: HostStep, cluster: Cluster) -> Obj | None:
-    """Send a step other than an eviction. For a Patch, return the updated object."""
+async def _send(step: HostStep, cluster: Cluster) -> None:
+    """Send a step other than an eviction."""
     match step:
         case Patch():
-            return await cluster.merge_patch(step.ref, step.body)
+            await cluster.merge_patch(step.ref, step.body)
         case Apply():
             await cluster.create(step.ref.kind, step.ref.namespace, step.object)
         case Delete():
             await cluster.delete(step.ref, uid=step.uid)
-    return None

@@ -4,20 +4,20 @@ A renewal requests a token, tests it, and stores it with one write. The old toke
 killed at any point. The write has a precondition, so it never replaces what an administrator has just stored.
 """
 
-import asyncio
 import base64
 import dataclasses
 import datetime as dt
 import logging
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.kubeconfig.certificates import checked_token, token_claims
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.kube.permissions import is_granted
+from dpu_operator.kube.worker import Worker
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import RENEWAL_ANNOTATION, Ref, ref_of
@@ -56,7 +56,7 @@ class _Attempts:
     """What to report for as long as the Secret has `content`."""
 
 
-class TokenRenewer:
+class TokenRenewer(Worker):
     """Executes the renewals of one resource's plans, one at a time.
 
     Args:
@@ -75,12 +75,12 @@ class TokenRenewer:
         wrote: Callable[[Ref, Obj | None], None],
         on_change: Callable[[], None],
     ) -> None:
+        super().__init__()
         self._infra = infra
         self._clock = clock
         self._wrote = wrote
         self._on_change = on_change
         self._attempts: dict[Ref, _Attempts] = {}
-        self._task: asyncio.Task[None] | None = None
         self.retry_at: dt.datetime | None = None
         """When a renewal that was offered too early should be offered again."""
 
@@ -95,12 +95,12 @@ class TokenRenewer:
     def offer(self, renewals: Sequence[Renewal], tenant: Cluster | None) -> None:
         """Start the first renewal that need not wait, unless one is running. `tenant` must be the resource's tenant."""
         self.retry_at = None
-        if tenant is None or self._task is not None:
+        if tenant is None or self.tasks:
             return
         for renewal in renewals:
             attempts = self._history(renewal.secret)
             if attempts.not_before is None or attempts.not_before <= self._clock():
-                self._task = asyncio.create_task(self._attempt(renewal, attempts, tenant), name="token renewal")
+                self._start("token renewal", partial(self._attempt, renewal, attempts, tenant))
                 return
             self.retry_at = min(self.retry_at or attempts.not_before, attempts.not_before)
 
@@ -129,11 +129,10 @@ class TokenRenewer:
             if attempts.failures:  # a single failure may be a lost connection, or a conflict
                 attempts.problem = _describe(error)
             delay = min(FIRST_RETRY * 2 ** min(attempts.failures, 10), RETRY_CAP, lifetime / 20)
-            attempts.failures = attempts.failures + 1
+            attempts.failures += 1
             attempts.not_before = self._clock() + delay
             logger.warning("%s: The token could not be renewed. %s", secret, _describe(error))
         finally:
-            self._task = None
             self._on_change()
 
     async def _store(self, secret: Obj, content: str) -> Obj:
@@ -148,10 +147,6 @@ class TokenRenewer:
             f"The Secret could not be written ({why}).",
             "Check that it is not immutable, and that the operator's admission policy is that of this release.",
         )
-
-    async def cancel(self) -> None:
-        await cancel_and_wait(self._task)
-        self._task = None
 
 
 async def _is_permitted(renewal: Renewal, tenant: Cluster) -> bool:

@@ -1,9 +1,9 @@
 """The reconcile loop of one OVNKubeConfig: observe, plan, apply, report.
 
 `Reconciler.run` waits for a change and then calls `_reconcile`, which has these four steps in order. Six workers
-write beside the loop, because it must not wait for them: `CopySync` (copies of tenant objects), `NodeNotes` (Events
+write beside the loop, because it must not wait for them: `Copier` (copies of tenant objects), `NodeNotes` (Events
 on Nodes), `DrainWorker` (drains of hosts), `HostsWorker` (`spec.hosts`), `TokenRenewer` and `CertificateIssuer`.
-`deletion.Deletion` takes over when the resource is deleted.
+`kube.worker` has their life cycle. `deletion.Deletion` takes over when the resource is deleted.
 """
 
 import asyncio
@@ -67,7 +67,8 @@ class Reconciler:
         self._throttle = Throttle()
         self.watches = ResourceWatches(controller, uid, on_infra=self._infra_changed, on_tenant=self._tenant_changed)
         self._planner = Planner(controller.tree)
-        self._copies = CopySync(self.watches, Copier(cluster, self._throttle, wrote=self._wrote))
+        copier = Copier(cluster, self._throttle, wrote=self._wrote)
+        self._copies = CopySync(self.watches, copier)
         self._executor = Executor(cluster, wrote=self._wrote, outdated=self._copies.is_outdated)
         self._notes = NodeNotes(cluster, clock=controller.clock)
         self._drains = DrainWorker(
@@ -81,6 +82,7 @@ class Reconciler:
         self._hosts = HostsWorker(controller, view, on_change=self.wake)
         self._tokens = TokenRenewer(cluster, clock=controller.clock, wrote=self._wrote, on_change=self.wake)
         self._certificates = CertificateIssuer(cluster, controller.tenant_client, controller.clock)
+        self._workers = (copier, self._notes, self._drains, self._hosts, self._tokens, self._certificates)
         self.status = StatusWriter(cluster, self._throttle, clock=controller.clock, on_report=controller.news.set)
         self.status.record.host = self.watches.tenant_node
         self.running = False
@@ -125,8 +127,9 @@ class Reconciler:
         finally:
             stop.cancel()
             try:
+                for worker in self._workers:
+                    await worker.cancel()
                 # The namespace's watches stay, because a deletion still needs them.
-                await self._stop_workers()
                 await self.watches.close_tenant()
             finally:
                 self.running = False
@@ -288,25 +291,13 @@ class Reconciler:
             self._wakeups.copying()
         self._wakeups.after_copies()
 
-    async def _stop_workers(self) -> None:
-        await self._copies.cancel()
-        await self._notes.cancel()
-        await self._drains.cancel()
-        await self._hosts.cancel()
-        await self._tokens.cancel()
-        await self._certificates.cancel()
-
     async def close(self) -> None:
-        """Stop the loop, the watches and the writes of this resource."""
+        """Stop the loop, the writes and the watches of this resource."""
         self._closed = True
         self.wake()
-        await self._copies.close()
-        await self._notes.close()
-        await self._drains.close()
-        await self._hosts.close()
-        await self._tokens.cancel()
-        await self._certificates.cancel()
-        await self.watches.close()
+        for worker in self._workers:
+            await worker.close()
+        await self.watches.close()  # last, because the workers use its client for the tenant
 
 
 def utc_now() -> dt.datetime:

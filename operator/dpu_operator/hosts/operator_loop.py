@@ -10,6 +10,7 @@ import dataclasses
 import logging
 import time
 from collections.abc import Awaitable, Callable, Hashable
+from functools import partial
 from typing import Protocol
 
 from dpu_operator.apply.drain_worker import DrainSlots
@@ -25,8 +26,8 @@ from dpu_operator.hosts.plan.spec_diff import diff_spec
 from dpu_operator.hosts.plan.status_report import PassResult, StatusBuilder
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.kube.user_errors import ClusterUnreachableError
+from dpu_operator.kube.worker import Worker
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
@@ -60,14 +61,14 @@ class WorkerContext(Protocol):
         """Return a new client for a tenant's API server, with its own budget."""
 
 
-class HostsWorker:
+class HostsWorker(Worker):
     """Maintains the hosts of one resource, and calls `on_change` when there is something new to report."""
 
     def __init__(self, controller: WorkerContext, view: OperatorsView, *, on_change: Callable[[], None]) -> None:
+        super().__init__()
         self._controller = controller
         self._view = view
         self._on_change = on_change
-        self._task: asyncio.Task[None] | None = None
         self._fingerprint = ""
         self._changed = asyncio.Event()
         self._inputs: object = None
@@ -76,11 +77,10 @@ class HostsWorker:
         self._pause = 0.0
         self._announced: set[Hashable] = set()
         self._notes: list[Condition] = []
-        self._closed = False
 
     def is_needed(self, config: Obj) -> bool:
         """Return whether `offer` has anything to do for this resource."""
-        return not self._closed and (status_report.is_used(config) or self._task is not None)
+        return not self._closed and (status_report.is_used(config) or bool(self.tasks))
 
     def offer(
         self, infra: InfraCluster, tenant: TenantCluster, access: Access | None, mapped: frozenset[str]
@@ -98,7 +98,7 @@ class HostsWorker:
         if (inputs := (found, mapped, detect(tenant).version)) != self._inputs:
             self._inputs = inputs
             self._changed.set()
-        if self._task and self._findings is None and (last := status_report.last_problem(infra.config)):
+        if self.tasks and self._findings is None and (last := status_report.last_problem(infra.config)):
             return last
         current = StatusBuilder(found, self._findings or PassResult())
         self._announce(current, infra, tenant)
@@ -109,14 +109,6 @@ class HostsWorker:
         notes = self._notes
         self._notes = []
         return notes
-
-    async def close(self) -> None:
-        """Cancel, and start no more passes."""
-        self._closed = True
-        await self.cancel()
-
-    async def cancel(self) -> None:
-        await cancel_and_wait(self._task)
 
     def _announce(self, current: StatusBuilder, infra: InfraCluster, tenant: TenantCluster) -> None:
         events = dict(current.events())
@@ -136,16 +128,15 @@ class HostsWorker:
     def _run_with(self, access: Access | None, infra: InfraCluster) -> None:
         """Keep a task for this kubeconfig, or none. The end of another one causes the offer that starts the next."""
         fingerprint = access.fingerprint if access else ""
-        if self._task is None and access:
-            self._task = asyncio.create_task(self._run(access, infra), name=f"hosts of {infra.owner}")
-            self._task.add_done_callback(self._ended)
+        for running in self.tasks:
+            # A second cancellation would interrupt its cleanup.
+            if fingerprint != self._fingerprint and not running.cancelling():
+                running.cancel()
+        if access is None:
+            return
+        if started := self._start(f"hosts of {infra.owner}", partial(self._run, access, infra)):
+            started.add_done_callback(lambda _: self._on_change())
             self._fingerprint = fingerprint
-        elif self._task and fingerprint != self._fingerprint and not self._task.cancelling():
-            self._task.cancel()
-
-    def _ended(self, _task: asyncio.Task[None]) -> None:
-        self._task = None
-        self._on_change()
 
     async def _run(self, access: Access, infra: InfraCluster) -> None:
         def over_budget(violation: str) -> None:

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.concurrency import cancel_and_wait
+from dpu_operator.kube.worker import Worker
 from dpu_operator.model.kinds import EVENT
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import NodeNote
@@ -31,7 +31,7 @@ async def post_event(note: NodeNote, cluster: Cluster, now: dt.datetime) -> None
         logger.debug("An Event on Node %s was not written. (%s)", note.node, error)
 
 
-class NodeNotes:
+class NodeNotes(Worker):
     """Posts the new Events for the DPUs of one OVNKubeConfig.
 
     An Event's name is derived from its message, so a restart of the operator creates no duplicates. If an Event applies
@@ -45,20 +45,17 @@ class NodeNotes:
         clock: Callable[[], dt.datetime],
         pause: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
+        super().__init__()
         self._cluster = cluster
         self._clock = clock
         self._pause = pause
         self._true: frozenset[NodeNote] = frozenset()
         self._times: dict[NodeNote, int] = {}
         self._waiting: deque[tuple[NodeNote, dt.datetime]] = deque()
-        self._task: asyncio.Task[None] | None = None
-        self._closed = False
 
     def offer(self, notes: Iterable[NodeNote]) -> None:
         """Accept all Events that currently apply, and queue those that were not in the previous offer."""
         notes = dict.fromkeys(notes)
-        if self._closed:
-            return
         now = self._clock()
         for note in notes:
             if note not in self._true and len(self._waiting) < BACKLOG:
@@ -67,15 +64,14 @@ class NodeNotes:
         self._true = frozenset(notes)
         while len(self._times) > _REMEMBERED:
             del self._times[next(iter(self._times))]
-        if self._waiting and self._task is None:
-            self._task = asyncio.create_task(self._work(), name="events on nodes")
+        if self._waiting:
+            self._start("events on nodes", self._work)
 
     async def _work(self) -> None:
-        try:
-            while self._waiting:
-                await self._pause(await self._post(*self._waiting.popleft()))
-        finally:
-            self._task = None
+        while self._waiting:
+            note, offered_at = self._waiting.popleft()
+            seconds = await self._post(note, offered_at)
+            await self._pause(seconds)
 
     async def _post(self, note: NodeNote, now: dt.datetime) -> float:
         """Post one Event, and return the seconds to wait before the next."""
@@ -109,15 +105,8 @@ class NodeNotes:
         except ClusterError as error:
             logger.debug("The count of an Event could not be updated. (%s)", error)
 
-    async def close(self) -> None:
-        """Cancel, and accept no more offers."""
-        self._closed = True
-        await self.cancel()
-
-    async def cancel(self) -> None:
+    def _drop_queue(self) -> None:
         """Abandon the Events that are waiting. They are posted if they are offered again."""
         self._waiting.clear()
         self._true = frozenset()
         self._times = {}
-        await cancel_and_wait(self._task)
-        self._task = None  # a task that is cancelled before it starts does not run its `finally`

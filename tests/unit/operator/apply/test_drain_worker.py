@@ -62,8 +62,8 @@ class Harness:
     async def do(self, *steps):
         """Offer steps, and wait until the worker is idle."""
         self.offer(*steps)
-        if self.worker._task is not None:
-            await self.worker._task
+        for task in self.worker.tasks:
+            await task
 
 
 @pytest.fixture
@@ -213,8 +213,8 @@ async def test_reverted_step_is_repeated_after_a_delay(bench, monkeypatch):
     bench.offer(CORDON)
     await asyncio.sleep(0.05)
     assert len(bench.tenant.writes) == 1
-    assert bench.worker._task is not None
-    await bench.worker._task
+    (pausing,) = bench.worker.tasks
+    await pausing
     assert len(bench.tenant.writes) == 2
 
 

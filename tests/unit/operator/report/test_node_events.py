@@ -69,8 +69,8 @@ class Harness:
 
     async def say(self, *notes):
         self.notes.offer(notes)
-        if self.notes._task is not None:
-            await self.notes._task
+        for task in self.notes.tasks:
+            await task
 
 
 async def test_unchanged_note_is_posted_once():
