@@ -6,5 +6,6 @@ objects, checks and steps without any I/O. `plan.schedule` decides which host ma
 the steps for one host.
 
 Two loops run that code. `command_loop` exits when the command's hosts have moved. `operator_loop` runs beside the
-reconcile loop and repeats `operator_pass`, which keeps the hosts as `spec.hosts` describes them.
+reconcile loop and repeats `operator_pass`, which keeps the hosts as `spec.hosts` describes them. That module has the
+table of a host's states, and `operator_checks` repeats the checks of those that have not started.
 """

@@ -86,8 +86,7 @@ class Rollout:
         try:
             while self._timed():
                 before = self._state()
-                for each in self._timed() if self._settings.timeout else ():
-                    self._deadlines.setdefault(each, time.monotonic() + self._settings.timeout)
+                self._set_deadlines()
                 await self._round(clusters)
                 self._expire()
                 report()
@@ -121,7 +120,9 @@ class Rollout:
                 each.report(error)
             return
         await map_concurrently(lambda each: self._step(each, clusters, seen), in_flight)
-        for each in () if self.first_failure else following:
+        if self.first_failure:  # one of those steps may have failed
+            return
+        for each in following:
             if wait := self._wait_for_turn(each, seen):
                 each.lines = () if self.in_flight() else [wait.message]
             else:
@@ -159,6 +160,11 @@ class Rollout:
     def _finish(self, transition: Transition, seen: Observation) -> None:
         self._statuses[transition] = Status.DONE
         transition.lines = [*transition.warnings, describe_result(transition.host.node, seen.dpus.get(transition.name))]
+
+    def _set_deadlines(self) -> None:
+        if self._settings.timeout:
+            for each in self._timed():
+                self._deadlines.setdefault(each, time.monotonic() + self._settings.timeout)
 
     def _time_left(self, transition: Transition) -> float:
         return self._deadlines.get(transition, float("inf")) - time.monotonic()

@@ -1,54 +1,86 @@
 """One pass of the operator over the hosts of `spec.hosts`.
 
-A pass observes both clusters, advances the hosts under way, admits and prepares the others, repeats the checks that
-are due, and starts at most one host. It decides from that observation alone: what it keeps until the next pass only
-saves requests, or becomes a message. With nothing to do, a pass reads only watches.
+Each host is in one of these states. `plan.spec_diff` derives them from the Nodes, and a failed check also holds a host.
+
+| state | `Move` | a pass | ends when |
+| --- | --- | --- | --- |
+| held | `held` | repeats its failed checks | the cause, such as a cordon or an unready DPU, is gone → waiting |
+| waiting | `waits` | prepares and checks it | `plan.schedule` gives it a slot → under way; a check fails → held |
+| under way | `under_way` | takes its next step | its workloads run again → done; an error or the timeout → failed |
+| failed | also `failure` | keeps trying | it finishes → done; `attempt` is raised, or it is taken back → under way |
+| done | none | keeps its taint and objects | the spec or its Node changes → held, waiting or under way |
+
+A host that has failed its verification does not keep trying. A host that has no network, such as one that has joined
+in the hosts' pool, is under way without waiting. `paused` only keeps hosts from starting.
+
+A pass decides from one observation: what it keeps until the next pass only saves requests, or becomes a message. To
+change a host, that observation must include the host's details, such as its pods. These cost requests, so each pass
+chooses the hosts that the next one reads in detail. With nothing to do, a pass reads only watches.
 """
 
 import asyncio
 import datetime as dt
 import logging
-from collections.abc import Collection, Sequence
-from dataclasses import replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 
 from dpu_operator.apply.drain_worker import cordoned_nodes
-from dpu_operator.hosts import command_loop, permissions, preparation
+from dpu_operator.hosts import command_loop, preparation
 from dpu_operator.hosts.observer import Observer
-from dpu_operator.hosts.plan import drift, managed_objects, schedule
+from dpu_operator.hosts.operator_checks import HostChecks
+from dpu_operator.hosts.plan import managed_objects, schedule
 from dpu_operator.hosts.plan.changes import NeededChange
 from dpu_operator.hosts.plan.observation import Observation
 from dpu_operator.hosts.plan.schedule import Direction, Move
 from dpu_operator.hosts.plan.spec_diff import SpecDiff, diff_spec
 from dpu_operator.hosts.plan.status_report import PassResult
 from dpu_operator.hosts.plan.steps import Wait
-from dpu_operator.hosts.transition import Transition, check_all
+from dpu_operator.hosts.transition import Transition
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.user_errors import ClusterUnreachableError, user_errors
 from dpu_operator.model.budget import Budget
 from dpu_operator.model.checks import CheckLine, CheckResult
-from dpu_operator.model.fields import annotations_of, is_ready, name_of
-from dpu_operator.model.prose import listed
+from dpu_operator.model.fields import annotations_of, name_of
+from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.health.service import recounted
 from dpu_operator.plan.nodes.host_label import ATTEMPT, FAILED_CHECKS, FAILURE, MOVED_BY, SINCE, is_in_transition
 from dpu_shared.errors import UserError
 
 logger = logging.getLogger(__name__)
 
-# Seconds until checks that have not passed are repeated. They cost requests for each host, and a forecast.
-FIRST_RECHECK = 1.0
-LONGEST_RECHECK = 120.0
-
-UNCHECKED = "checks"
-"""The name of the one line that a host gets if its checks could not run."""
 PROOF = dt.timedelta(hours=1)
 """How long a finished host shows that several may follow at once."""
 SLOW_INTERVAL = 15.0
 """The most seconds between two passes if hosts only wait for their pool, or have failed and keep trying."""
-_NEVER = dt.datetime.min.replace(tzinfo=dt.UTC)
 _CLOCK_STEP = 60.0
 """The most seconds of a wait for a slot that count towards a host's timeout."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Queue:
+    """The hosts that have yet to finish, with all that decides which of them starts next."""
+
+    moves: Sequence[Move]
+    nodes: Mapping[str, Obj]
+    budget: Budget
+    now: dt.datetime
+
+    def first_in_line(self) -> dict[Move, Wait | None]:
+        """Return the next host of each direction, and what it has to wait for, if anything."""
+        return schedule.may_start(self.moves, self.nodes, self.budget, proven_since=self.now - PROOF)
+
+    def startable(self) -> list[Move]:
+        return [move for move, wait in self.first_in_line().items() if wait is None]
+
+    def with_move(self, changed: Move) -> "_Queue":
+        return replace(self, moves=[changed if move.host == changed.host else move for move in self.moves])
+
+    def with_cordons(self, cordoned: Sequence[Obj]) -> "_Queue":
+        """Return the queue for these Nodes, which are newer than the observation."""
+        newer = {name_of(node): node for node in cordoned}
+        return replace(self, nodes={**self.nodes, **newer}, budget=recounted(self.budget, cordoned))
 
 
 class PassRunner:
@@ -61,10 +93,7 @@ class PassRunner:
         self._detailed: list[Move] = []
         """The hosts that the next pass reads in detail, and can therefore change."""
         self._transitions: dict[tuple[str, Direction], Transition] = {}
-        self._checked: dict[str, list[CheckLine]] = {}
-        self._check_inputs: object = None
-        self._recheck_after = FIRST_RECHECK
-        self._checked_at = _NEVER
+        self._checks = HostChecks(clusters)
         self.next_pass_in: float | None = None
         """The seconds until another pass is due even without a change, if it is."""
 
@@ -74,81 +103,88 @@ class PassRunner:
         return any(move.under_way and not move.failure for move in self._detailed)
 
     async def run_pass(self) -> PassResult:
-        """Carry out one pass.
+        """Advance the hosts under way, prepare and check the others, and start at most one.
 
         Raises:
             UserError: the tenant can't be read.
 
         """
         seen = await self._clusters.observe([move.host for move in self._detailed])
-        found, needed = await asyncio.to_thread(plan, seen)
-        moves = [move for move in found.moves if not _awaits_next_attempt(move, seen, found)]
-        await self._keep_transitions([move for move in moves if move.host in seen.pods], seen, found)
+        diff, needed = await asyncio.to_thread(plan, seen)
+        moves = [move for move in diff.moves if not _awaits_next_attempt(move, seen, diff)]
+        await self._keep_transitions([move for move in moves if move.host in seen.pods], seen, diff)
+
+        # These hosts may have no network. They come first, so that no error below keeps them from their next step.
         under_way = [move for move in moves if move.under_way]
-        # No error below may keep these hosts from their next step.
-        self._detailed = under_way
-        errors = await map_concurrently(partial(self._advance, seen=seen, moves=moves), under_way)
-        failed = {move.host: error for move, error in zip(under_way, errors, strict=True) if error}
+        self._detailed = list(under_way)
+        errors = await self._advance_all(under_way, seen)
+
+        # The checks require what is written here.
         unwritten = await self._write(needed)
+
+        # A host under way that has not been read, as after a restart, must not wait for the others' checks.
         waits = {}
-        if all(move.host in seen.pods for move in under_way):
-            await self._check(seen, found, needed)
-            waits = await self._start_one(seen, found, PassResult(checks=self._checked, errors=failed))
-        # No watch of this loop shows when an unavailable host's DPU recovers.
-        if self._detailed or waits:
-            is_read = all(move.host in seen.pods for move in self._detailed)
-            self.next_pass_in = min(self.next_pass_in or SLOW_INTERVAL, SLOW_INTERVAL) if is_read else 0.0
-        elif not self._checked:
-            await self._clusters.rest()
-        messages = {name: " ".join(each.lines) for (name, _), each in self._transitions.items() if each.lines}
-        checks = {**needed.drift, **self._checked}
-        blocked = frozenset(each.name for each in self._transitions.values() if each.needs_administrator)
+        if _has_details(seen, under_way):
+            await self._checks.refresh(seen, diff, needed)
+            waits = await self._start_one(seen, diff, errors)
+
+        await self._schedule_next_pass(seen, has_queue=bool(waits))
+        transitions = self._transitions.values()
+        progress = {each.name: " ".join(each.lines) for each in transitions if each.lines}
         return PassResult(
-            checks, messages | waits, failed, unwritten=unwritten, settings=found.settings, blocked=blocked
+            checks={**needed.drift, **self._checks.results},
+            messages=progress | waits,
+            errors=errors,
+            unwritten=unwritten,
+            settings=diff.settings,
+            blocked=frozenset(each.name for each in transitions if each.needs_administrator),
         )
 
     async def aclose(self) -> None:
         await map_concurrently(Transition.aclose, self._transitions.values())
         await self._clusters.aclose()
 
-    async def _keep_transitions(self, moves: Sequence[Move], seen: Observation, found: SpecDiff) -> None:
+    async def _keep_transitions(self, moves: Sequence[Move], seen: Observation, diff: SpecDiff) -> None:
         """Plan the next step of each of these hosts, and forget the others."""
         before = self._transitions
         self._transitions = {}
         for move in moves:
             key = (move.host, move.direction)
-            view = _view(seen, move.direction)
-            if transition := before.pop(key, None):
-                transition.settings = found.settings
+            view = seen.for_direction(move.direction)
+            transition = before.pop(key, None)
+            if transition is None:
+                transition = Transition(move.host, view, diff.settings, self._owner)
+            else:  # it may be running a verification
+                transition.settings = diff.settings
                 transition.failure = None
                 transition.plan(view)
-            self._transitions[key] = transition or Transition(move.host, view, found.settings, self._owner)
+            self._transitions[key] = transition
         await map_concurrently(Transition.aclose, before.values())
 
-    async def _advance(self, move: Move, *, seen: Observation, moves: Sequence[Move]) -> str:
-        """Carry out the next step of a host under way, and keep its time and failure on its Node. Return its error."""
+    async def _advance_all(self, under_way: Sequence[Move], seen: Observation) -> dict[str, str]:
+        """Take the next step of each host, and return the errors by host."""
+        others_return = any(is_in_transition(seen.nodes[move.host]) for move in under_way if not move.failure)
+        advance = partial(self._advance, now=seen.now, others_return=others_return)
+        errors = await map_concurrently(advance, under_way)
+        return {move.host: error for move, error in zip(under_way, errors, strict=True) if error}
+
+    async def _advance(self, move: Move, *, now: dt.datetime, others_return: bool) -> str:
+        """Take the next step of a host under way, and keep its time and failure on its Node. Return its error."""
         transition = self._transitions.get((move.host, move.direction))
         if transition is None:
-            return ""
-        node = transition.host.node
-        step = transition.next_step
-        settings = transition.settings
-        attempt = {MOVED_BY: self._owner, ATTEMPT: str(settings.attempt)}
-        if move.failure and FAILURE not in annotations_of(node):
+            return ""  # the next pass has its details
+        notes = annotations_of(transition.host.node)
+        attempt = {MOVED_BY: self._owner, ATTEMPT: str(transition.settings.attempt)}
+        if move.failure and FAILURE not in notes:  # release 0.3.0 kept failures only in the status
             await self._record(transition, attempt | {FAILURE: move.failure})
             return ""
-        others = (seen.nodes[each.host] for each in moves if each.under_way and not each.failure)
-        await transition.advance(self._clusters, others_return=any(map(is_in_transition, others)))
-        # A write of that step makes the following one conflict, so it concerns only a host that makes no progress.
-        since = schedule.recorded_time(node)
-        elapsed = (seen.now - since).total_seconds() if since else None
-        is_queued = isinstance(step, Wait) and step.for_slot
-        if elapsed is None or (is_queued and elapsed > min(_CLOCK_STEP, settings.timeout / 2)):
-            await self._record(transition, {SINCE: seen.now.isoformat()})
-        elif not move.failure and attempt.items() <= annotations_of(node).items():
-            is_late = transition.is_under_way and elapsed > settings.timeout and not is_queued
-            if failure := transition.failure or (command_loop.timed_out(transition) if is_late else None):
-                await self._record(transition, {FAILURE: failure.summary})
+
+        await transition.advance(self._clusters, others_return=others_return)
+
+        # If that step has changed the Node, this write conflicts. So it affects only a host that makes no progress.
+        shows_attempt = attempt.items() <= notes.items()
+        if update := _plan_time_or_failure(transition, now, may_fail=shows_attempt and not move.failure):
+            await self._record(transition, update)
         return transition.failure.summary if transition.failure else ""
 
     async def _record(self, transition: Transition, annotations: dict[str, str]) -> None:
@@ -159,7 +195,7 @@ class PassRunner:
             transition.report(error)
 
     async def _write(self, needed: managed_objects.ManagedObjects) -> str:
-        """Admit, taint and prepare hosts. Return the first error, which keeps no other host from its turn."""
+        """Admit, taint and prepare hosts. Return the first error, which holds back no other host."""
         errors = []
         api = self._clusters.tenant
         for change in needed.writes:
@@ -172,106 +208,95 @@ class PassRunner:
                     break  # each further write could take until its timeout
         return next(iter(errors), "")
 
-    async def _check(self, seen: Observation, found: SpecDiff, needed: managed_objects.ManagedObjects) -> None:
-        """Check all new hosts together, and again from time to time those that do not pass, or are paused."""
-        moves = checked_moves(found, seen, held=found.settings.paused)
-        drifted = {line.message for lines in needed.drift.values() for line in lines}
-        # A host that has just come back must not be reported as down until the next regular check.
-        down = {move.host for move in moves if not is_ready(seen.nodes.get(move.host, {}))}
-        inputs = (found.settings, needed.writes, drifted, down)
-        if inputs != self._check_inputs:
-            self._check_inputs = inputs
-            self._recheck_after = FIRST_RECHECK / 2
-            self._checked_at = _NEVER
-        self._checked = {move.host: self._checked[move.host] for move in moves if move.host in self._checked}
-        findings = PassResult(checks=self._checked)
-        repeated = [move for move in moves if found.settings.paused or findings.apply(move).held]
-        remaining = self._recheck_after - (seen.now - self._checked_at).total_seconds()
-        due = [move for move in moves if move.host not in self._checked or (remaining <= 0 and move in repeated)]
-        if due:
-            self._checked |= await run_checks(self._clusters, self._clusters.tenant, found, due)
-        if due and remaining <= 0:
-            self._checked_at = seen.now
-            self._recheck_after = min(2 * self._recheck_after, LONGEST_RECHECK)
-            remaining = self._recheck_after
-        self.next_pass_in = max(remaining, FIRST_RECHECK) if repeated or due else None
-
-    async def _start_one(self, seen: Observation, found: SpecDiff, findings: PassResult) -> dict[str, str]:
+    async def _start_one(self, seen: Observation, diff: SpecDiff, errors: Mapping[str, str]) -> dict[str, str]:
         """Start a host if one may, and choose those for the next pass. Return what the next hosts wait for."""
-        moves = list(map(findings.apply, found.moves))
-        if found.settings.paused or not any(move.waits for move in moves):
+        findings = PassResult(checks=self._checks.results, errors=errors)
+        moves = [findings.apply(move) for move in diff.moves]
+        if diff.settings.paused or not any(move.waits for move in moves):
             return {}
-        budget = Budget.of(seen.services.values(), found.settings.max_unavailable)
-        decide = partial(schedule.may_start, proven_since=seen.now - PROOF)
-        turns = decide(moves, seen.nodes, budget)
-        for move in (move for move, wait in turns.items() if wait is None):
-            transition = self._transitions.get((move.host, move.direction))
-            if transition is None:
-                continue
-            passes = await transition.passes_checks(self._clusters)
-            self._checked[move.host] = _not_passed(transition.checks)
-            if not passes:
-                continue
-            async with self._slots:
-                with user_errors(self._clusters.tenant.access, "list nodes", which="tenant"):
-                    cordoned = {name_of(node): node for node in await cordoned_nodes(self._clusters.tenant)}
-                current = decide(moves, {**seen.nodes, **cordoned}, recounted(budget, cordoned.values()))
-                if move in current and current[move] is None:
-                    await transition.advance(self._clusters)
-            if transition.failure:
-                self._checked[move.host].append(CheckLine("start", CheckResult.FAILED, transition.failure.summary))
-            self._detailed = [*self._detailed, started := replace(move, under_way=True)]
-            turns = decide([started if each is move else each for each in moves], seen.nodes, budget)
-            break
-        self._detailed = [*self._detailed, *(move for move, wait in turns.items() if self._detailed or wait is None)]
-        return {move.host: wait.message for move, wait in turns.items() if wait}
+        budget = Budget.of(seen.services.values(), diff.settings.max_unavailable)
+        queue = _Queue(moves, seen.nodes, budget, seen.now)
+
+        for move in queue.startable():
+            if await self._try_to_start(move, queue):
+                started = replace(move, under_way=True)
+                self._detailed.append(started)
+                queue = queue.with_move(started)
+                break  # the checks of a second host would not see this one's cordon
+
+        # While hosts are under way, the next ones are read too, so that they can start in the pass that frees a slot.
+        first_in_line = queue.first_in_line()
+        self._detailed.extend(first_in_line if self._detailed else queue.startable())
+        return {move.host: wait.message for move, wait in first_in_line.items() if wait}
+
+    async def _try_to_start(self, move: Move, queue: _Queue) -> bool:
+        """Check a host once more, and take its first step if it still has a slot. Return whether it has passed."""
+        transition = self._transitions.get((move.host, move.direction))
+        if transition is None:
+            return False  # the next pass has its details
+        passes = await transition.passes_checks(self._clusters)
+        self._checks.record(move.host, transition.checks)
+        if not passes:
+            return False
+
+        # A drain may have taken the slot during the checks. So count again, and keep the lock until our cordon is set.
+        async with self._slots:
+            with user_errors(self._clusters.tenant.access, "list nodes", which="tenant"):
+                cordoned = await cordoned_nodes(self._clusters.tenant)
+            if move in queue.with_cordons(cordoned).startable():
+                await transition.advance(self._clusters)
+
+        if transition.failure:
+            rejected = CheckLine("start", CheckResult.FAILED, transition.failure.summary)
+            self._checks.record(move.host, [*transition.checks, rejected])
+        return True
+
+    async def _schedule_next_pass(self, seen: Observation, *, has_queue: bool) -> None:
+        if not _has_details(seen, self._detailed):
+            self.next_pass_in = 0.0
+        elif self._detailed or has_queue:
+            # No watch of this loop shows when an unavailable host's DPU recovers.
+            self.next_pass_in = min(self._checks.due_in or SLOW_INTERVAL, SLOW_INTERVAL)
+        else:
+            self.next_pass_in = self._checks.due_in
+            if not self._checks.results:
+                await self._clusters.rest()
 
 
 def plan(seen: Observation) -> tuple[SpecDiff, managed_objects.ManagedObjects]:
     """Return where the hosts stand, and what has to be written or reported for them."""
     if seen.infra is None:
         raise TypeError("spec.hosts needs the infra cluster")
-    found = diff_spec(seen.infra, seen.side.tenant, seen.dpus)
-    return found, managed_objects.plan(seen, found)
+    diff = diff_spec(seen.infra, seen.side.tenant, seen.dpus)
+    return diff, managed_objects.plan(seen, diff)
 
 
-def checked_moves(found: SpecDiff, seen: Observation, *, held: bool) -> list[Move]:
-    """Return the hosts to check: those that lack only their turn, and with `held` all others that can be checked."""
-    known = {Direction.HAND_OVER: seen.dpus.keys(), Direction.TAKE_BACK: seen.nodes.keys()}
-    return [move for move in found.moves if move.waits or (held and move.held and move.host in known[move.direction])]
+def _has_details(seen: Observation, moves: Sequence[Move]) -> bool:
+    return all(move.host in seen.pods for move in moves)
 
 
-async def run_checks(
-    clusters: Observer, account: Cluster, found: SpecDiff, moves: Collection[Move]
-) -> dict[str, list[CheckLine]]:
-    """Return the checks that these hosts do not pass. `account` is the operator's client for the tenant."""
-    seen = await clusters.observe([move.host for move in moves])
-    results: dict[str, list[CheckLine]] = {}
-    for direction in Direction:
-        if not (names := [move.host for move in moves if move.direction is direction and move.host in seen.pods]):
-            continue
-        try:
-            results |= await _check_direction(clusters, account, found, _view(seen, direction), names)
-        except UserError as error:  # it must not hold back the other direction
-            result = CheckResult.PENDING if isinstance(error, ClusterUnreachableError) else CheckResult.FAILED
-            results |= {
-                name: [CheckLine(UNCHECKED, result, f"The checks can't run. {error.message}")] for name in names
-            }
-    return results
+def _plan_time_or_failure(transition: Transition, now: dt.datetime, *, may_fail: bool) -> dict[str, str]:
+    """Return the annotation that restarts a host's timeout or records its failure, if either is due."""
+    restart = {SINCE: now.isoformat()}
+    since = schedule.recorded_time(transition.host.node)
+    if since is None:
+        return restart
+    elapsed = (now - since).total_seconds()
+    timeout = transition.settings.timeout
 
+    # A wait for other hosts is not this host's fault, so its timeout is restarted well before it can expire.
+    step = transition.next_step
+    is_queued = isinstance(step, Wait) and step.for_slot
+    if is_queued and elapsed > min(_CLOCK_STEP, timeout / 2):
+        return restart
 
-async def _check_direction(
-    clusters: Observer, account: Cluster, found: SpecDiff, seen: Observation, names: Sequence[str]
-) -> dict[str, list[CheckLine]]:
-    direction = Direction.HAND_OVER if seen.infra else Direction.TAKE_BACK
-    denied = []
-    with user_errors(account.access, "review the operator's access", which="tenant"):
-        if missing := await permissions.missing(account, verify=bool(seen.infra and found.settings.verify)):
-            message = f"The operator's account in the tenant may not {listed(missing)}."
-            denied = [CheckLine("consent", CheckResult.FAILED, f"{message} {drift.apply_manifests(seen.side)}")]
-    moving = [move.host for move in found.moves if move.direction is direction and move.waits]
-    checked = await check_all(clusters, seen, names, found.settings, moving)
-    return {each.name: denied + _not_passed(each.checks) for each in checked}
+    if not may_fail:
+        return {}
+    if transition.failure:
+        return {FAILURE: transition.failure.summary}
+    if transition.is_under_way and elapsed > timeout:
+        return {FAILURE: command_loop.timed_out(transition).summary}
+    return {}
 
 
 async def _write_change(api: Cluster, change: NeededChange) -> None:
@@ -284,15 +309,9 @@ async def _write_change(api: Cluster, change: NeededChange) -> None:
         logger.info("In the tenant, the operator %s.", change)
 
 
-def _awaits_next_attempt(move: Move, seen: Observation, found: SpecDiff) -> bool:
+def _awaits_next_attempt(move: Move, seen: Observation, diff: SpecDiff) -> bool:
     """Return whether a host has failed its verification. Any other failed host keeps trying."""
     notes = annotations_of(seen.nodes.get(move.host, {}))
-    return bool(move.failure) and {FAILURE, FAILED_CHECKS} <= notes.keys() and found.settings.verify is not False
-
-
-def _view(seen: Observation, direction: Direction) -> Observation:
-    return seen if direction is Direction.HAND_OVER else seen.for_take_back
-
-
-def _not_passed(lines: Sequence[CheckLine]) -> list[CheckLine]:
-    return [line for line in lines if line.result is not CheckResult.OK]
+    has_failed_verification = bool(move.failure) and {FAILURE, FAILED_CHECKS} <= notes.keys()
+    is_waived = diff.settings.verify is False
+    return has_failed_verification and not is_waived

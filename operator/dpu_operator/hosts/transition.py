@@ -188,7 +188,9 @@ class Transition:
         """Run the checks just before the start, and return whether none fails or is pending."""
         inventory = await clusters.inventory.read(partial=False)
         # In a large tenant the forecast takes seconds, so it is left out until the host no longer has to wait.
-        for hosts in ([], [self.name]) if self.messages(CheckResult.PENDING) else ([self.name],):
+        was_waiting = bool(self.messages(CheckResult.PENDING))
+        forecasts = ([], [self.name]) if was_waiting else ([self.name],)
+        for hosts in forecasts:
             forecast = partial(Placement, self._seen, hosts, inventory, self.settings.allow_stranded)
             await self.check(clusters, await _compute(self._seen, forecast))
             if self.failure or self.messages(CheckResult.PENDING):
@@ -325,35 +327,38 @@ class Transition:
 
     async def _verify(self, clusters: Observer) -> None:
         """Start or poll the verification, which runs in the background, and record its result on the Node."""
-        labels = self.settings.verification_labels
-        task = self._verification = self._verification or asyncio.create_task(
-            clusters.verify(self._seen, self.name, labels)
-        )
-        if not task.done():
+        if self._verification is None:
+            labels = self.settings.verification_labels
+            self._verification = asyncio.create_task(clusters.verify(self._seen, self.name, labels))
+        if not self._verification.done():
             self.lines = [f"Verifying {self.name} with real traffic."]
             return
         try:
-            lines = task.result()
+            lines = self._verification.result()
         except ClusterUnreachableError:
-            self._verification = None
+            self._verification = None  # an outage proves nothing about the host, so the next step starts again
             raise
         except UserError as error:
-            checks = "it could not run"
             cause = (error.message, error.hint)
             failure = HostFailure(ERROR, (f"error: {error.message}", error.hint, _ADVICE), cause=cause, error=error)
-        else:
-            checks = ", ".join(line.name for line in lines if line.result is CheckResult.FAILED)
+            await self._record_failed_verification(clusters.tenant, failure, "it could not run")
+            return
+
+        self.warnings = list(_messages(lines, CheckResult.WARNING))
+        if checks := ", ".join(line.name for line in lines if line.result is CheckResult.FAILED):
             failed = _messages(lines, CheckResult.FAILED)
             failure = HostFailure(REJECTED, (*failed, _ADVICE), cause=failed)
-            self.warnings = list(_messages(lines, CheckResult.WARNING))
-        annotations = {FAILURE: failure.summary} if checks else self._with_warnings(self.warnings) | {UNVERIFIED: None}
-        # After a conflict, the next step records the same result.
-        if await self.record(
-            clusters.tenant, annotations, hand_over.failure_record(self.host, checks) if checks else None
-        ):
+            await self._record_failed_verification(clusters.tenant, failure, checks)
+            return
+        passed = self._with_warnings(self.warnings) | {UNVERIFIED: None}
+        # After a conflict the finished task stays, so that the next step records the same result.
+        if await self.record(clusters.tenant, passed):
             self._verification = None
-            if checks:
-                self.fail(failure)
+
+    async def _record_failed_verification(self, api: Cluster, failure: HostFailure, checks: str) -> None:
+        if await self.record(api, {FAILURE: failure.summary}, hand_over.failure_record(self.host, checks)):
+            self._verification = None
+            self.fail(failure)
 
     async def _replacements_run(self, clusters: Observer, *, others_return: bool) -> bool:
         """Return whether the evicted workloads have started again. Fail if one takes too long."""

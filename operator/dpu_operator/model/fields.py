@@ -90,6 +90,10 @@ def is_ready(obj: Obj) -> bool:
     return ready is not None and ready.get("status") == "True"
 
 
+def is_cordoned(node: Obj | None) -> bool:
+    return bool(dig(node, "spec", "unschedulable"))
+
+
 def parse_time(text: str) -> dt.datetime | None:
     """Parse a time as the API server writes it. Return None if it is invalid, or outside YEAR_RANGE."""
     try:

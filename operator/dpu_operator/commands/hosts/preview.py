@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from dpu_operator.commands.common import resource
 from dpu_operator.commands.common.access import infra_access, tenant_access
 from dpu_operator.commands.hosts.options import PreviewOptions
-from dpu_operator.hosts import observer, operator_pass
+from dpu_operator.hosts import observer, operator_checks, operator_pass
 from dpu_operator.hosts.plan.account_policies import USER
 from dpu_operator.hosts.plan.schedule import Direction, Move
 from dpu_operator.hosts.plan.status_report import PassResult, StatusBuilder
@@ -56,10 +56,10 @@ async def _check(config: Obj, tenant: Access, infra: Access) -> StatusBuilder:
         seen = await clusters.observe()
         kept = [line async for line in _kept_fields(infra, config)]
         found, needed = operator_pass.plan(seen)
-        checked = await operator_pass.run_checks(
-            clusters, account, found, operator_pass.checked_moves(found, seen, held=True)
+        checked = await operator_checks.run_checks(
+            clusters, account, found, operator_checks.checked_moves(found, seen, held=True)
         )
-    if unchecked := [e for lines in checked.values() for e in lines if e.name == operator_pass.UNCHECKED]:
+    if unchecked := [e for lines in checked.values() for e in lines if e.name == operator_checks.UNCHECKED]:
         raise UserError(unchecked[0].message, "")
     # What is pending now, such as the admission, would be done by the time that a host starts.
     checks = {host: [e for e in lines if e.result is not CheckResult.PENDING] for host, lines in checked.items()}

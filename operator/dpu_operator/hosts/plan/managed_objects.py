@@ -30,31 +30,47 @@ class ManagedObjects:
     drift: Mapping[str, list[CheckLine]]
 
 
-def plan(seen: Observation, found: SpecDiff) -> ManagedObjects:
+def plan(seen: Observation, diff: SpecDiff) -> ManagedObjects:
     """Plan for the hosts that are handed over, those on their way there, and those that may start."""
-    side = seen.side
-    served = found.served
-    incoming = [move for move in found.moves if move.direction is Direction.HAND_OVER]
-    # A host that has joined is cordoned before it is prepared, or it could get pods before its verification.
-    kept = {*served, *(move.host for move in incoming if move.under_way and not move.has_joined)}
+    incoming = [move for move in diff.moves if move.direction is Direction.HAND_OVER]
     waiting = {move.host for move in incoming if move.waits}
-    starting = set() if found.settings.paused or is_stopped(incoming, Direction.HAND_OVER) else waiting
-    drift = [each for each in missing(seen.plan, (), side) if not is_writable(each.ref)]
-    # A host with an obstacle is left to its checks.
-    hosts = (kept & seen.dpus.keys()) | {name for name, _ in seen.plan.ports if name in starting and not drift}
+    # A host that has joined is cordoned before it is prepared, or it could get pods before its verification.
+    begun = {move.host for move in incoming if move.under_way and not move.has_joined}
+    maintained = begun.union(diff.served)
+    drift = [change for change in missing(seen.plan, (), seen.side) if not is_writable(change.ref)]
+
+    hosts = maintained & seen.dpus.keys()
+    is_halted = diff.settings.paused or is_stopped(incoming, Direction.HAND_OVER)
+    if not (is_halted or drift):
+        # A host with an obstacle has no port in the plan, and is left to its checks.
+        hosts |= waiting.intersection(name for name, _ in seen.plan.ports)
+    writes = (*_taints(seen, diff.served), *_preparation(seen, hosts, drift))
+
+    findings = _findings_by_host(seen, maintained, drift)
+    findings[""] = _lines(map(warning, seen.plan.notes)) if waiting else []
+    return ManagedObjects(writes, findings)
+
+
+def _preparation(seen: Observation, hosts: set[str], drift: Iterable[NeededChange]) -> Iterator[NeededChange]:
     # Admit first: a prepared host that the DPUs may not act for is reported as a fault.
-    writes = [*_taints(seen, served), *_admission(side.live.get(impersonation.ROLE_REF), hosts)]
+    yield from _admission(seen.side.live.get(impersonation.ROLE_REF), hosts)
     # A policy must not come before the administrator's settings, or the SR-IOV operator would write the firmware.
-    if hosts and all(each.ref != SRIOV_CONFIG_REF for each in drift):
-        writes += [each for each in missing(seen.plan, hosts, side) if is_writable(each.ref)]
-    shared = [*(failed(describe(each, side)) for each in drift), *inheritance.kubelet_configs(side, WORKER_POOL)]
+    lacks_settings = any(change.ref == SRIOV_CONFIG_REF for change in drift)
+    if hosts and not lacks_settings:
+        yield from (change for change in missing(seen.plan, hosts, seen.side) if is_writable(change.ref))
+
+
+def _findings_by_host(seen: Observation, hosts: set[str], drift: Iterable[NeededChange]) -> dict[str, list[CheckLine]]:
+    side = seen.side
+    shared = [failed(describe(change, side)) for change in drift]
+    shared += inheritance.kubelet_configs(side, WORKER_POOL)
     shared += map(warning, recommended(side, by_operator=True))
     obstacles = [each for each in seen.plan.obstacles if each.node or not seen.plan.objects]
-    lines = {
-        host: _lines([*shared, *(warning(each.message) for each in obstacles if each.node in ("", host))])
-        for host in kept
-    }
-    return ManagedObjects(tuple(writes), lines | {"": _lines(map(warning, seen.plan.notes if waiting else ()))})
+    findings = {}
+    for host in hosts:
+        own = [warning(each.message) for each in obstacles if each.node in ("", host)]
+        findings[host] = _lines([*shared, *own])
+    return findings
 
 
 def _lines(findings: Iterable[Finding]) -> list[CheckLine]:

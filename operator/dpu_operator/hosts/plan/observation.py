@@ -10,6 +10,7 @@ from dpu_operator.hosts.plan import compose
 from dpu_operator.hosts.plan.discovery import serving_dpus
 from dpu_operator.hosts.plan.host_state import HostState, ServingDpu, network_label
 from dpu_operator.hosts.plan.names import POOL_REF
+from dpu_operator.hosts.plan.schedule import Direction
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import labels_of, map_at, text_at
 from dpu_operator.model.kinds import Obj
@@ -40,6 +41,9 @@ class Observation:
     @cached_property
     def for_take_back(self) -> "Observation":
         return replace(self, infra=None)
+
+    def for_direction(self, direction: Direction) -> "Observation":
+        return self if direction is Direction.HAND_OVER else self.for_take_back
 
     def host(self, name: str) -> HostState:
         """Return the state of one of `nodes`. It has pods and configurations only if it was read in detail."""

@@ -4,7 +4,8 @@ It needs only what the operator watches anyway, and nothing from its memory. So 
 changes no result.
 """
 
-from collections.abc import Mapping
+import datetime as dt
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from dpu_operator.hosts.plan import hand_over
@@ -12,7 +13,17 @@ from dpu_operator.hosts.plan.discovery import serving_dpus
 from dpu_operator.hosts.plan.host_state import ServingDpu, has_own_network, is_handed_over, network_label
 from dpu_operator.hosts.plan.schedule import Direction, Move, recorded_direction, recorded_time
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.fields import (
+    annotations_of,
+    dig,
+    is_cordoned,
+    is_ready,
+    labels_of,
+    list_at,
+    map_at,
+    name_of,
+    text_at,
+)
 from dpu_operator.model.hosts_settings import HostsSettings
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import natural
@@ -62,9 +73,11 @@ class SpecDiff:
 def diff_spec(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, ServingDpu] | None = None) -> SpecDiff:
     """Return the hosts that are done, and those that have yet to move. Pass each host's DPU if that is known."""
     settings = infra.spec.hosts
-    label = network_label(tenant)
-    if left_over := _left_over(infra.config, settings):
+    left_over = _left_over(infra.config, settings)
+    if left_over:
         settings = replace(settings, paused=True)
+    label = network_label(tenant)
+
     moves = []
     done = {}
     warnings = {}
@@ -72,37 +85,56 @@ def diff_spec(infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, Ser
         name = name_of(node)
         notes = annotations_of(node)
         is_ours = notes.get(MOVED_BY) == infra.owner
-        is_listed = name in settings.take_back
-        direction = Direction.TAKE_BACK if is_listed else Direction.HAND_OVER
-        # A host that has arrived is under way until the workloads that it has lost run again.
-        awaits_pods = notes.get(EVICTED) and (not is_listed or recorded_direction(node) is direction)
-        if is_ours and (is_in_transition(node) or awaits_pods):
-            direction = direction if is_listed else recorded_direction(node)
-            moves.append(Move(name, direction, under_way=True, failure=_failure(node, direction, settings, infra)))
-        elif not (is_listed or settings.selects(node)):
+        wanted = _wanted_direction(node, settings)
+        # A move that has begun comes before the spec, which may no longer select the host.
+        if is_ours and (begun := _continue_move(node, wanted, settings, infra)):
+            moves.append(begun)
+        elif wanted is None:
             continue
-        # Release 0.2.0 uncordoned a host before its verification.
-        elif (
-            has_own_network(node, label)
-            if is_listed
-            else is_handed_over(node, label) and not (settings.verify and UNVERIFIED in notes)
-        ):
-            done[name] = direction
+        elif _has_arrived(node, wanted, settings, label):
+            done[name] = wanted
         else:
-            moves.append(_not_started(node, direction, settings, infra, label[0]))
-            continue
+            moves.append(_not_started(node, wanted, settings, infra, label[0]))
+            continue  # its warnings are those of an earlier move
         if is_ours:
             warnings[name] = text_at(notes, WARNINGS).splitlines()
-    if new := {
-        move.host for move in moves if move.direction is Direction.HAND_OVER and (move.waits or move.has_joined)
-    }:
-        moves = _with_dpus(moves, new, serving_dpus(infra, tenant) if dpus is None else dpus)
+
+    moves = _hold_for_dpus(moves, infra, tenant, dpus)
+    moves += _missing_hosts(settings, tenant)
+    moves.sort(key=lambda move: (not move.under_way, natural(move.host)))
+    return SpecDiff(settings, tuple(moves), done, warnings, left_over)
+
+
+def _wanted_direction(node: Obj, settings: HostsSettings) -> Direction | None:
+    if name_of(node) in settings.take_back:  # it overrides the selector
+        return Direction.TAKE_BACK
+    return Direction.HAND_OVER if settings.selects(node) else None
+
+
+def _continue_move(node: Obj, wanted: Direction | None, settings: HostsSettings, infra: InfraCluster) -> Move | None:
+    """Return the move that the operator has begun, or None if it is finished. Only a take-back reverses a move."""
+    recorded = recorded_direction(node)
+    direction = Direction.TAKE_BACK if wanted is Direction.TAKE_BACK else recorded
+    # A host that has arrived is under way until the workloads that it has lost run again.
+    awaits_pods = direction is recorded and annotations_of(node).get(EVICTED)
+    if not (is_in_transition(node) or awaits_pods):
+        return None
+    return Move(name_of(node), direction, under_way=True, failure=_failure(node, direction, settings, infra))
+
+
+def _has_arrived(node: Obj, direction: Direction, settings: HostsSettings, label: tuple[str, str]) -> bool:
+    if direction is Direction.TAKE_BACK:
+        return has_own_network(node, label)
+    # Release 0.2.0 uncordoned a host before its verification.
+    needs_verification = settings.verify and UNVERIFIED in annotations_of(node)
+    return is_handed_over(node, label) and not needs_verification
+
+
+def _missing_hosts(settings: HostsSettings, tenant: TenantCluster) -> Iterator[Move]:
     for name in settings.named - set(map(name_of, tenant.nodes)):
         direction = Direction.TAKE_BACK if name in settings.take_back else Direction.HAND_OVER
         message = f"The tenant has no node {name}."
-        moves.append(Move(name, direction, held=Reason.HOST_AWAITS_DPU, message=message, exists=False))
-    moves.sort(key=lambda move: (not move.under_way, natural(move.host)))
-    return SpecDiff(settings, tuple(moves), done, warnings, left_over)
+        yield Move(name, direction, held=Reason.HOST_AWAITS_DPU, message=message, exists=False)
 
 
 def _left_over(config: Obj, settings: HostsSettings) -> tuple[str, ...]:
@@ -127,42 +159,79 @@ def _failure(node: Obj, direction: Direction, settings: HostsSettings, infra: In
 
 
 def _not_started(node: Obj, direction: Direction, settings: HostsSettings, infra: InfraCluster, label: str) -> Move:
+    """Return the move of a host that this resource has not begun."""
     name = name_of(node)
     notes = annotations_of(node)
     hands_over = direction is Direction.HAND_OVER
-    move = Move(name, direction, reboots=not (hands_over and is_for_hosts(machine_state(node)[0])))
+    running_config = machine_state(node)[0]
+    lacks_switch = hands_over and is_for_hosts(running_config)
+    move = Move(name, direction, reboots=not lacks_switch)
     mover = notes.get(MOVED_BY, "A command")
-    since = recorded_time(node)
-    # A command that still runs takes its host again, which renews the time.
-    is_abandoned = MOVED_BY not in notes and (since is None or (infra.now - since).total_seconds() > settings.timeout)
+
     if is_in_transition(node):
-        if is_abandoned and recorded_direction(node) is direction:
+        if recorded_direction(node) is direction and _is_abandoned(node, settings, infra.now):
             return replace(move, under_way=True)
         again = hosts_command(recorded_direction(node).verb, name)
         return move.hold(Reason.MOVED_BY_COMMAND, f"{mover} is moving {name}. If that was interrupted, run {again}.")
-    if hands_over and notes.get(PROGRESS) == HostProgress.TAKEN_BACK and mover != infra.owner:
+
+    is_taken_back_by_other = notes.get(PROGRESS) == HostProgress.TAKEN_BACK and mover != infra.owner
+    if hands_over and is_taken_back_by_other:
         forget = f"`kubectl annotate node {quoted(name)} {PROGRESS}-`"
         message = f"{mover} has taken {name} back. To have it handed over again, run {forget} in the tenant."
         return move.hold(Reason.MOVED_BY_COMMAND, message)
     if hands_over and settings.problem:
         return move.hold(Reason.HOSTS_INVALID, settings.problem)
+
     is_in_service = labels_of(node).keys() >= {label, POOL_LABEL} and is_ready(node)
-    if not (move.reboots or is_in_service):
+    if lacks_switch and not is_in_service:
         # It has joined in the hosts' pool, or has lost its labels. Without Open vSwitch it has no network, and outside
-        # that pool the machine-config-operator is about to reboot it as a worker.
+        # that pool the machine-config-operator is about to reboot it as a worker. So not even a cordon holds it back.
         return replace(move, under_way=True, has_joined=True)
-    # A host that is drained for its DPU may need the take-back, because that DPU never returns.
-    if dig(node, "spec", "unschedulable") and (hands_over or notes.get(CORDONED_BEFORE) != "false"):
-        return move.hold(
-            Reason.HOST_CORDONED, f"{name} is cordoned. Its {direction.verb} starts when it is uncordoned."
-        )
-    if taint := next((each["key"] for each in list_at(node, "spec", "taints") if dig(each, "key") in _CLAIMS), ""):
-        return move.hold(Reason.HOST_CORDONED, f"Another controller has tainted {name} with {taint}.")
+    if claim := _describe_claim(node, direction):
+        return move.hold(Reason.HOST_CORDONED, claim)
     return move
 
 
-def _with_dpus(moves: list[Move], new: set[str], dpus: Mapping[str, ServingDpu]) -> list[Move]:
-    """Hold each `new` host back until its DPU is ready. It may be selected long before its card is installed."""
-    problems = {host: f"No DPU is mapped to {host}." for host in new - dpus.keys()}
-    problems |= {host: each.message for host in new & dpus.keys() if (each := hand_over.dpu_problem(dpus[host]))}
-    return [move.hold(Reason.HOST_AWAITS_DPU, problems[move.host]) if move.host in problems else move for move in moves]
+def _is_abandoned(node: Obj, settings: HostsSettings, now: dt.datetime) -> bool:
+    """Return whether a command has left a host under way. One that still runs takes it again, which renews the time."""
+    if MOVED_BY in annotations_of(node):
+        return False
+    since = recorded_time(node)
+    return since is None or (now - since).total_seconds() > settings.timeout
+
+
+def _describe_claim(node: Obj, direction: Direction) -> str:
+    """Return how an administrator or another controller has reserved a host, or an empty string."""
+    name = name_of(node)
+    # A host that is drained for its DPU may need the take-back, because that DPU never returns.
+    is_drained_for_dpu = annotations_of(node).get(CORDONED_BEFORE) == "false"
+    ignores_cordon = is_drained_for_dpu and direction is Direction.TAKE_BACK
+    if is_cordoned(node) and not ignores_cordon:
+        return f"{name} is cordoned. Its {direction.verb} starts when it is uncordoned."
+    for taint in list_at(node, "spec", "taints"):
+        if dig(taint, "key") in _CLAIMS:
+            return f"Another controller has tainted {name} with {taint['key']}."
+    return ""
+
+
+def _hold_for_dpus(
+    moves: list[Move], infra: InfraCluster, tenant: TenantCluster, dpus: Mapping[str, ServingDpu] | None
+) -> list[Move]:
+    """Hold each new host back until its DPU is ready. It may be selected long before its card is installed."""
+    if not any(map(_is_new_hand_over, moves)):
+        return moves  # finding each host's DPU is the slowest part
+    if dpus is None:
+        dpus = serving_dpus(infra, tenant)
+    return [_hold_for_dpu(move, dpus.get(move.host)) if _is_new_hand_over(move) else move for move in moves]
+
+
+def _is_new_hand_over(move: Move) -> bool:
+    return move.direction is Direction.HAND_OVER and (move.waits or move.has_joined)
+
+
+def _hold_for_dpu(move: Move, dpu: ServingDpu | None) -> Move:
+    if dpu is None:
+        return move.hold(Reason.HOST_AWAITS_DPU, f"No DPU is mapped to {move.host}.")
+    if problem := hand_over.dpu_problem(dpu):
+        return move.hold(Reason.HOST_AWAITS_DPU, problem.message)
+    return move

@@ -147,30 +147,56 @@ class StatusBuilder:
 
     def _obstacles(self) -> Iterator[tuple[Reason, str]]:
         """Yield why hosts are not as they should be, the most important cause first."""
-        settings = self.diff.settings
-        findings = self.findings
-        if settings.problem:
-            yield Reason.HOSTS_INVALID, settings.problem
+        is_paused = self.diff.settings.paused
+        active = [move for move in self.moves if move.under_way or not is_paused]
+        yield from self._spec_problems()
+        yield from self._failures()
+        # A host that is held stops no other, so it is reported only when the others have finished.
+        yield from self._progress(active)
+        yield from self._failed_checks(active)
+        yield from self._waits()
+
+    def _spec_problems(self) -> Iterator[tuple[Reason, str]]:
+        if problem := self.diff.settings.problem:
+            yield Reason.HOSTS_INVALID, problem
         if fields := listed(self.diff.left_over, 10):
-            yield (
-                Reason.FIELD_LEFT_OVER,
-                f"No host starts: add-tenant has set {fields}, which Git's file lacks. {REMEDY}",
-            )
-        resume = f"Fix the cause. To try again, set spec.hosts.attempt to {settings.attempt + 1}."
-        yield from ((Reason.HOST_MOVE_FAILED, f"{_describe(move)} {resume}") for move in self.moves if move.failure)
-        due = [move for move in self.moves if move.under_way or not settings.paused]
-        moving = [move for move in due if move.held in (None, MOVING[move.direction])]
-        if problem := findings.unwritten or (findings.unread if moving else ""):
-            yield Reason.HOST_CHECK_FAILED, problem
-        for move in sorted(moving, key=lambda move: (move.direction is Direction.HAND_OVER, not move.message)):
-            yield MOVING[move.direction], f"{move.host}: {move.message}" if move.message else ""
-        yield from ((e.held, f"{e.host}: {e.message}") for e in due if e.held is Reason.HOST_CHECK_FAILED)
-        drift = (line for host in self.diff.served for line in findings.checks.get(host, ()))
-        yield from ((Reason.HOSTS_DRIFTED, line.message) for line in drift if line.result is CheckResult.FAILED)
-        if settings.paused and self.moves:
+            message = f"No host starts: add-tenant has set {fields}, which Git's file lacks. {REMEDY}"
+            yield Reason.FIELD_LEFT_OVER, message
+
+    def _failures(self) -> Iterator[tuple[Reason, str]]:
+        resume = f"Fix the cause. To try again, set spec.hosts.attempt to {self.diff.settings.attempt + 1}."
+        for move in self.moves:
+            if move.failure:
+                yield Reason.HOST_MOVE_FAILED, f"{_describe(move)} {resume}"
+        if self.findings.unwritten:
+            yield Reason.HOST_CHECK_FAILED, self.findings.unwritten
+
+    def _progress(self, active: Sequence[Move]) -> Iterator[tuple[Reason, str]]:
+        """Yield what the hosts are doing: take-backs first, and among equals those with a message."""
+        moving = [move for move in active if move.held in (None, MOVING[move.direction])]
+        if moving and self.findings.unread:
+            yield Reason.HOST_CHECK_FAILED, self.findings.unread
+        moving.sort(key=lambda move: (move.direction is Direction.HAND_OVER, not move.message))
+        for move in moving:
+            message = f"{move.host}: {move.message}" if move.message else ""
+            yield MOVING[move.direction], message
+
+    def _failed_checks(self, active: Sequence[Move]) -> Iterator[tuple[Reason, str]]:
+        for move in active:
+            if move.held is Reason.HOST_CHECK_FAILED:
+                yield move.held, f"{move.host}: {move.message}"
+        for host in self.diff.served:
+            for line in self.findings.checks.get(host, ()):
+                if line.result is CheckResult.FAILED:
+                    yield Reason.HOSTS_DRIFTED, line.message
+
+    def _waits(self) -> Iterator[tuple[Reason, str]]:
+        if self.diff.settings.paused and self.moves:
             yield Reason.HOSTS_PAUSED, "spec.hosts.paused holds back status.hosts.pending."
         others = " status.hosts.pending lists the others." if len(self.moves) > 1 else ""
-        yield from ((move.held, move.message + others) for move in self.moves if move.held)
+        for move in self.moves:
+            if move.held:
+                yield move.held, move.message + others
 
 
 def is_used(config: Obj) -> bool:

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from dpu_operator.apply.drain_worker import DrainSlots
-from dpu_operator.hosts import command_loop, operator_loop, operator_pass
+from dpu_operator.hosts import command_loop, operator_checks, operator_loop
 from dpu_operator.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.clusters import LinkState, TenantLink
@@ -58,7 +58,7 @@ class Reconciler:
 async def loop(operator, monkeypatch):
     monkeypatch.setattr(command_loop, "FIRST_INTERVAL", 0.001)
     monkeypatch.setattr(command_loop, "LONGEST_INTERVAL", 0.01)
-    monkeypatch.setattr(operator_pass, "FIRST_RECHECK", 0.01)
+    monkeypatch.setattr(operator_checks, "FIRST_RECHECK", 0.01)
     running = Reconciler(operator)
     yield running
     await running.worker.close()
