@@ -15,7 +15,7 @@ from dpu_operator.apply.eviction import EvictionState, evict
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.worker import Worker
-from dpu_operator.model.fields import dig, name_of
+from dpu_operator.model.fields import is_cordoned, name_of
 from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.objects import CORDONED
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, NodeNote, Patch
@@ -304,7 +304,7 @@ async def is_empty(host: str, tenant: Cluster) -> bool:
         return True
     node = found[0]
     pods, _ = await tenant.list(POD, on_node=host, keep=host_pod)
-    return bool(dig(node, "spec", "unschedulable")) and not pods_to_evict(pods, node)
+    return is_cordoned(node) and not pods_to_evict(pods, node)
 
 
 def _is_in_tenant(step: HostStep) -> bool:

@@ -13,7 +13,7 @@ from dpu_operator.hosts.plan import cards, machine_config, pool_limit, steps, wo
 from dpu_operator.hosts.plan.host_state import FULL_OVNKUBE, KEEP_CORDON, OWN_CHASSIS_ID, HostState, ServingDpu
 from dpu_operator.hosts.plan.names import DEVICE_PLUGIN_REF, POOL
 from dpu_operator.hosts.plan.steps import Action, Phase, Step, Verify, Wait, phase
-from dpu_operator.model.fields import dig, is_ready, list_at, text_at
+from dpu_operator.model.fields import is_cordoned, is_ready, list_at, text_at
 from dpu_operator.model.kinds import SRIOV_NODE_STATE, Obj
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.reasons import Reason
@@ -85,7 +85,7 @@ def dpu_problem(dpu: ServingDpu) -> Problem | None:
     can_serve = state is Reason.READY or (state is Reason.DEGRADED and report and report.can_serve)
     if not (can_serve or pending_change(dpu)):
         return host_problem(f"The DPU {dpu.name} is not ready for its host: {message}.", HOST_REMEDIES[state])
-    if not is_ready(dpu.node) or dig(dpu.node, "spec", "unschedulable"):
+    if not is_ready(dpu.node) or is_cordoned(dpu.node):
         return host_problem(f"The DPU {dpu.name} is cordoned or not Ready.", "Wait until it is Ready, and uncordon it.")
     return None
 

@@ -6,7 +6,7 @@ from dpu_operator.hosts.model import HostSide
 from dpu_operator.hosts.plan.names import OFFLOAD_REF
 from dpu_operator.hosts.plan.tenant_objects import RESOURCE_KEY, management_functions, offload
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import condition, dig, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.fields import condition, dig, is_cordoned, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
@@ -85,7 +85,7 @@ class HostState:
 
     @property
     def cordoned(self) -> bool:
-        return bool(dig(self.node, "spec", "unschedulable"))
+        return is_cordoned(self.node)
 
     @property
     def cordoned_by_administrator(self) -> bool:

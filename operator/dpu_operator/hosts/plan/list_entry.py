@@ -7,7 +7,7 @@ from dpu_operator.hosts.plan import steps, take_back
 from dpu_operator.hosts.plan.checks import preflight
 from dpu_operator.hosts.plan.compose import HostsPlan
 from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
-from dpu_operator.model.fields import dig, is_ready, name_of
+from dpu_operator.model.fields import is_cordoned, is_ready, name_of
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
@@ -60,7 +60,7 @@ def describe_result(node: Obj, dpu: ServingDpu | None) -> str:
     """Describe a host that has been handed over to this DPU, or taken back if there is none."""
     name = name_of(node)
     result = f"{dpu.name} provides the network of {name}." if dpu else f"{name} has its own network."
-    if dig(node, "spec", "unschedulable"):
+    if is_cordoned(node):
         result += f" It is still cordoned; `kubectl uncordon {quoted(name)}` in the tenant makes it schedulable."
     return result
 

@@ -10,7 +10,7 @@ from dpu_operator.hosts.plan import layering, machine_config
 from dpu_operator.hosts.plan.host_state import HostState
 from dpu_operator.hosts.plan.names import POOL
 from dpu_operator.hosts.plan.steps import Wait
-from dpu_operator.model.fields import annotations_of, dig, labels_of, name_of, text_at
+from dpu_operator.model.fields import annotations_of, dig, is_cordoned, labels_of, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
@@ -33,7 +33,7 @@ def unavailability(node: Obj) -> str:
         return "being updated"
     if failing := pool_state.failing_condition(node):
         return pool_state.describe_condition(failing)
-    return "cordoned" if dig(node, "spec", "unschedulable") else ""
+    return "cordoned" if is_cordoned(node) else ""
 
 
 def is_transient(node: Obj) -> bool:

@@ -10,7 +10,7 @@ from dpu_operator.hosts.plan.names import ATTACHMENT_REF, PODS, PREFIX
 from dpu_operator.hosts.plan.virtual_functions import NETWORK
 from dpu_operator.hosts.verify.probe import PORT
 from dpu_operator.model.clusters import TenantCluster, TenantKey
-from dpu_operator.model.fields import creation_time, dig, full_name, is_ready, list_at, name_of, text_at
+from dpu_operator.model.fields import creation_time, full_name, is_cordoned, is_ready, list_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL
 from dpu_operator.plan.nodes.host_label import PROGRESS, HostProgress, ordinary_workers
@@ -149,7 +149,7 @@ def _first_in_service(nodes: Mapping[str, Obj], names: Collection[str]) -> str:
             HostProgress.HANDING_OVER,
             HostProgress.TAKING_BACK,
         )
-        return is_ready(node) and not moving and not dig(node, "spec", "unschedulable")
+        return is_ready(node) and not moving and not is_cordoned(node)
 
     return min((name for name in names if is_in_service(nodes[name])), default="")
 

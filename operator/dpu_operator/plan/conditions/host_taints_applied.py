@@ -25,20 +25,35 @@ def condition(infra: InfraCluster, tenant: TenantCluster, taints: Taints) -> Con
         message = "The Nodes can't be read, so no taint is added or removed. The reason is the last known one."
         return Condition(TYPE, Truth.UNKNOWN, known_reason(last), message)
     hosts = [host for host in taints.hosts if host.wanted or host_taints.tainted_by(host.node)]
-    refused = next(filter(None, (tenant.refusals.get(step.ref.name) for step in host_taints.steps(infra, taints))), "")
-    if why := refused or tenant.taint_permission.refusal:
+    if refusal := _find_refusal(infra, tenant, taints):
         reason = Reason.TAINT_REFUSED if hosts else Reason.TAINT_NOT_PERMITTED
-        return Condition(TYPE, Truth.FALSE, reason, describe_refusal(why))
+        return Condition(TYPE, Truth.FALSE, reason, describe_refusal(refusal))
     withheld = [host for host in taints.hosts if host.spared and not host.wanted]
     remark = f" {_describe_withheld(withheld)}" if withheld else ""
-    if not (hosts or taints.foreign):
-        return Condition(TYPE, Truth.TRUE, Reason.NO_TAINT, f"No host is tainted.{remark}")
-    tainted = sorted((host for host in hosts if host.wanted), key=lambda host: not host.spared)
-    parts = [*map(_describe, tainted[:_DESCRIBED]), *map(host_taints.describe_foreign_taint, taints.foreign[:1])]
-    if others := [*(host.record.host for host in tainted[_DESCRIBED:]), *map(name_of, taints.foreign[1:])]:
+    if hosts or taints.foreign:
+        return Condition(TYPE, Truth.TRUE, Reason.HOST_TAINTED, _describe_tainted(taints) + remark)
+    return Condition(TYPE, Truth.TRUE, Reason.NO_TAINT, f"No host is tainted.{remark}")
+
+
+def _find_refusal(infra: InfraCluster, tenant: TenantCluster, taints: Taints) -> str:
+    """Return why the tenant has rejected a write that is still needed, or else the dry run."""
+    for step in host_taints.steps(infra, taints):
+        if refusal := tenant.refusals.get(step.ref.name):
+            return refusal
+    return tenant.taint_permission.refusal
+
+
+def _describe_tainted(taints: Taints) -> str:
+    """Describe a few hosts, beginning with those whose pods are spared, and name the others."""
+    tainted = sorted((host for host in taints.hosts if host.wanted), key=lambda host: not host.spared)
+    parts = [_describe(host) for host in tainted[:_DESCRIBED]]
+    others = [host.record.host for host in tainted[_DESCRIBED:]]
+    if taints.foreign:
+        parts.append(host_taints.describe_foreign_taint(taints.foreign[0]))
+        others += map(name_of, taints.foreign[1:])
+    if others:
         parts.append(f"Also tainted: {listed(others, 20)}.")
-    message = " ".join(parts) or "The last taints are being removed."
-    return Condition(TYPE, Truth.TRUE, Reason.HOST_TAINTED, message + remark)
+    return " ".join(parts) or "The last taints are being removed."
 
 
 def _describe_withheld(hosts: list[TaintedHost]) -> str:

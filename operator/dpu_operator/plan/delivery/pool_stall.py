@@ -7,7 +7,7 @@ It updates no node while `maxUnavailable` nodes of the pool are unavailable, wha
 import datetime as dt
 
 from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.model.fields import dig, name_of, parse_time, text_at
+from dpu_operator.model.fields import is_cordoned, name_of, parse_time, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
@@ -48,4 +48,4 @@ def _blocking_state(node: Obj, now: dt.datetime) -> str:
     if failing := pool_state.failing_condition(node):
         since = parse_time(text_at(failing, "lastTransitionTime"))
         return pool_state.describe_condition(failing) if since is None or since + GRACE_PERIOD <= now else ""
-    return "cordoned" if dig(node, "spec", "unschedulable") and not pool_state.is_updating(node) else ""
+    return "cordoned" if is_cordoned(node) and not pool_state.is_updating(node) else ""

@@ -4,7 +4,17 @@ import datetime as dt
 from collections.abc import Iterable
 
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, TenantKey, Visibility
-from dpu_operator.model.fields import condition, creation_time, dig, is_ready, list_at, name_of, parse_time, text_at
+from dpu_operator.model.fields import (
+    condition,
+    creation_time,
+    dig,
+    is_cordoned,
+    is_ready,
+    list_at,
+    name_of,
+    parse_time,
+    text_at,
+)
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.leases import ALWAYS_SINCE
 from dpu_operator.model.service import DpuService, Evidence, Service
@@ -151,7 +161,7 @@ class DpuServices:
         if evidence.service is Service.SERVED:
             # Until the rollout is paused again, its controller may pick any outdated pod.
             return self._replaces_pods and name_of(pod) in self._outdated and is_ready(node)
-        return self._is_replaced(node, pod) or bool(dig(node, "spec", "unschedulable")) or pool_state.is_updating(node)
+        return self._is_replaced(node, pod) or is_cordoned(node) or pool_state.is_updating(node)
 
     def _is_new(self, pod: Obj) -> bool:
         if not self._end_of(waiting.GRACE_PERIOD, [parse_time(creation_time(pod))]):

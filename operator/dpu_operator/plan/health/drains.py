@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.course import Course
-from dpu_operator.model.fields import dig, full_name, is_ready, name_of, text_at
+from dpu_operator.model.fields import full_name, is_cordoned, is_ready, name_of, text_at
 from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.reasons import Reason, known_reason
@@ -76,7 +76,7 @@ def missing_gates(infra: InfraCluster, maintenance: Maintenance, *, overdue: boo
 
 def _is_released_or_down(case: Case) -> bool:
     """Return whether a DPU is down or may go down, and so needs no drain gate pod until it is schedulable again."""
-    back = is_ready(case.node) and not dig(case.node, "spec", "unschedulable")
+    back = is_ready(case.node) and not is_cordoned(case.node)
     return case.stage is DrainStage.RELEASED or (case.stage is DrainStage.RETURNING and not back)
 
 

@@ -10,6 +10,7 @@ from dpu_operator.model.fields import (
     condition,
     dig,
     full_name,
+    is_cordoned,
     is_ready,
     labels_of,
     name_of,
@@ -120,7 +121,7 @@ class Hosts:
             return transient(fact, ready_deadline(node, GRACE_PERIOD), self._now)
         if is_tainted_by_hand(node):
             return Fact(Subject.HOST, State.HEALTHY, describe_foreign_taint(node), Reason.HOST_TAINTED, warning=True)
-        if dig(node, "spec", "unschedulable"):
+        if is_cordoned(node):
             return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant, and cordoned.", "Cordoned")
         return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant.")
 

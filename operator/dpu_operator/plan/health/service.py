@@ -5,7 +5,15 @@ from collections.abc import Collection, Iterable, Mapping
 
 from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
-from dpu_operator.model.fields import annotations_of, dig, is_ready, labels_of, name_of, parse_time, text_at
+from dpu_operator.model.fields import (
+    annotations_of,
+    is_cordoned,
+    is_ready,
+    labels_of,
+    name_of,
+    parse_time,
+    text_at,
+)
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import TAINTED_BY
 from dpu_operator.model.service import Claim, DpuService, Evidence, HostService, Services, Work
@@ -128,7 +136,7 @@ def _record(node: Obj, dpu: DpuService, now: dt.datetime) -> HostService:
         name_of(node),
         dpu,
         is_ready=is_ready(node),
-        is_cordoned=bool(dig(node, "spec", "unschedulable")),
+        is_cordoned=is_cordoned(node),
         is_tainted=bool(effects),
         is_evicted=taints.NO_EXECUTE in effects,
         work=Work.UPDATE if dpu.is_updating else None,

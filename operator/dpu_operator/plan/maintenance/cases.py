@@ -1,12 +1,12 @@
 """Collects the maintenance state of each DPU and its host from both clusters, from which drains are planned."""
 
 import datetime as dt
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import Evaluated, InfraCluster, LinkState, TenantCluster, Visibility
-from dpu_operator.model.fields import dig, is_ready, map_at, name_of, text_at
+from dpu_operator.model.fields import is_cordoned, is_ready, labels_of, map_at, name_of, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.service import MOVES, Evidence, HostService, Services
 from dpu_operator.plan.maintenance import gate, pods
@@ -123,69 +123,136 @@ def evaluate(
         wanted: whether to drain hosts. If False, hosts that the operator has cordoned are released.
         retired: the DPUs that no longer serve a host because their OVNKubeConfig is being deleted.
     """
-    unknown = _unknown(tenant)
-    nodes = {name_of(node): node for node in tenant.nodes}
-    label = text_at(dpu_host_label(tenant), "key")
-    # A node that has its own network again does not wait for its DPU, which may never serve it again.
-    taken_back = {name for name, node in nodes.items() if label not in map_at(node, "metadata", "labels")}
-    held = {
-        dpu: name
-        for name, node in nodes.items()
-        if (dpu := held_for(node, infra.owner)) and (name not in taken_back or dpu in retired)
-    }
-    names = {name_of(node) for node in members}
-    gates = gate.gates(infra)
-    reports = [_report(node, config_hash) for node in members]
-    image = gate.image_of(infra)
-    dpus: list[DrainedDpu] = []
-    for node, report in zip(members, reports, strict=True):
-        name = name_of(node)
-        assigned = current.get(name_of(node))
-        host = held.get(name) or (assigned.before or assigned.tenant_node if assigned else "") or mapped.get(name, "")
-        if name in retired:
-            dpus.append(DrainedDpu(name, host, serves=_may_reopen(services.get(host))))
-            continue
-        # A host with its own network also sends its traffic through the card. The change waits for its hand-over.
-        has_host = bool(host) and host not in taken_back
-        leaving = wanted and (_drained(node, gates.get(name, ())) or (has_host and _cuts_off(report)))
-        guarded = not image or any(map(gate.holds, gates.get(name, ())))
-        serves = _is_back(node, report, guarded=guarded, wanted=wanted) and _may_reopen(services.get(host))
-        dpus.append(DrainedDpu(name, "" if host in taken_back else host, leaving, serves))
-    there = {dpu.host: _host(nodes[dpu.host], tenant, infra.owner) for dpu in dpus if dpu.host in nodes}
+    site = _Site(infra, tenant, services, wanted=wanted, retired=retired)
+    nodes = {name_of(node): node for node in members}
+    reports = {name: _report(node, config_hash) for name, node in nodes.items()}
+    dpus = []
+    for name, node in nodes.items():
+        # A drain that has begun stays with its host, even if the mapping changes meanwhile.
+        host = site.held_hosts.get(name) or _assigned_host(current.get(name)) or mapped.get(name, "")
+        dpus.append(site.describe_dpu(node, reports[name], host))
+
+    # The stages are decided together, because all DPUs draw on one budget.
     budget = Budget.of(services.values(), most)
-    found = stages(dpus, None if unknown else there, budget)
-    emptied = {dpu: name for name, node in nodes.items() if (dpu := _emptied_for(node))}
-    if tenant.link.state is not LinkState.UP:
-        emptied = {}
-    cases = tuple(
-        Case(
-            dpu,
-            found[dpu.name],
-            node,
-            nodes.get(dpu.host),
-            gates.get(dpu.name, ()),
-            left=_left(nodes.get(dpu.host), tenant) or (),
-            returned=pods.returned_pods(tenant.workloads.get(dpu.host, ()), nodes.get(dpu.host, {})),
-            agent_waits=_cuts_off(report) and dpu.name not in retired,
-            emptied_by_hand_over=dpu.name in emptied and dpu.host in ("", emptied[dpu.name]) and _is_pending(report),
-            retired=dpu.name in retired,
-            stranded=label if dpu.name in retired and not dpu.serves else "",
-        )
-        for node, dpu, report in zip(members, dpus, reports, strict=True)
+    unknown = _unknown(tenant)
+    hosts = None if unknown else site.describe_hosts(dpus)
+    stage_of = stages(dpus, hosts, budget)
+
+    return Maintenance(
+        budget=budget,
+        cases=tuple(site.build_case(dpu, stage_of[dpu.name], nodes[dpu.name], reports[dpu.name]) for dpu in dpus),
+        former=tuple(site.former_dpus(nodes.keys())),
+        stray_gates=tuple(site.stray_gates(nodes.keys())),
+        unknown=unknown,
+        wanted=wanted,
     )
-    former = tuple(
-        Former(
+
+
+class _Site:
+    """The hosts and gates of both clusters, indexed once for all DPUs. The arguments are those of `evaluate`."""
+
+    def __init__(
+        self, infra: InfraCluster, tenant: TenantCluster, services: Services, *, wanted: bool, retired: frozenset[str]
+    ) -> None:
+        self._infra = infra
+        self._tenant = tenant
+        self._services = services
+        self._wanted = wanted
+        self._retired = retired
+        self._hosts = {name_of(node): node for node in tenant.nodes}
+        self._host_label = text_at(dpu_host_label(tenant), "key")
+        self._gates = gate.gates(infra)
+        self._can_have_gates = bool(gate.image_of(infra))
+        self.held_hosts = dict(self._find_held_hosts())
+        """DPU → the host that is cordoned for it, and waits for it."""
+        self._emptied_hosts = dict(self._find_emptied_hosts())
+        """DPU → the host that a hand-over has drained for it."""
+
+    def _find_held_hosts(self) -> Iterator[tuple[str, str]]:
+        for host, node in self._hosts.items():
+            dpu = held_for(node, self._infra.owner)
+            if not dpu:
+                continue
+            # A node that has its own network again does not wait for its DPU, which may never serve it again.
+            if dpu in self._retired or not self._has_own_network(host):
+                yield dpu, host
+
+    def _find_emptied_hosts(self) -> Iterator[tuple[str, str]]:
+        if self._tenant.link.state is not LinkState.UP:
+            return  # a host may have got pods since it was last seen
+        for host, node in self._hosts.items():
+            if dpu := _emptied_for(node):
+                yield dpu, host
+
+    def _has_own_network(self, host: str) -> bool:
+        return host in self._hosts and self._host_label not in labels_of(self._hosts[host])
+
+    def describe_dpu(self, node: Obj, report: NodeReport | None, host: str) -> DrainedDpu:
+        name = name_of(node)
+        may_reopen = _may_reopen(self._services.get(host))
+        if name in self._retired:
+            return DrainedDpu(name, host, serves=may_reopen)
+
+        served_host = "" if self._has_own_network(host) else host
+        gates = self._gates.get(name, ())
+        # A host with its own network also sends its traffic through the card. The change waits for its hand-over.
+        agent_needs_drain = bool(served_host) and _cuts_off(report)
+        leaving = self._wanted and (_drained(node, gates) or agent_needs_drain)
+
+        guarded = not self._can_have_gates or any(map(gate.holds, gates))
+        is_back = _is_back(node, report, guarded=guarded, wanted=self._wanted)
+        return DrainedDpu(name, served_host, leaving=leaving, serves=is_back and may_reopen)
+
+    def describe_hosts(self, dpus: Iterable[DrainedDpu]) -> dict[str, DrainedHost]:
+        existing = (dpu.host for dpu in dpus if dpu.host in self._hosts)
+        return {host: _host(self._hosts[host], self._tenant, self._infra.owner) for host in existing}
+
+    def build_case(self, dpu: DrainedDpu, stage: DrainStage, node: Obj, report: NodeReport | None) -> Case:
+        host = self._hosts.get(dpu.host)
+        workloads = self._tenant.workloads.get(dpu.host, ())
+        is_retired = dpu.name in self._retired
+        is_stranded = is_retired and not dpu.serves
+        emptied = self._emptied_hosts.get(dpu.name)
+        # The agent's change must not hit another host that the DPU still serves.
+        is_emptied = emptied is not None and dpu.host in ("", emptied)
+        return Case(
             dpu,
+            stage,
             node,
-            None if dpu in names else indexed(infra.nodes).named(dpu),
-            _why_kept(services[host]) if wanted else "",
+            host,
+            self._gates.get(dpu.name, ()),
+            left=_left(host, self._tenant) or (),
+            returned=pods.returned_pods(workloads, host or {}),
+            agent_waits=_cuts_off(report) and not is_retired,
+            emptied_by_hand_over=is_emptied and _is_pending(report),
+            retired=is_retired,
+            stranded=self._host_label if is_stranded else "",
         )
-        for host, node in nodes.items()
-        if (dpu := held_for(node, infra.owner)) and (dpu not in names or held.get(dpu) != host)
-    )
-    stray = tuple(pod for dpu, there in gates.items() if dpu not in names for pod in there if gate.holds(pod))
-    stray += tuple(pod for pod in gate.unplaced(infra) if pods.is_terminating(pod) or not wanted)
-    return Maintenance(budget, cases, former, stray, unknown, wanted)
+
+    def former_dpus(self, members: Container[str]) -> Iterator[Former]:
+        for host, node in self._hosts.items():
+            dpu = held_for(node, self._infra.owner)
+            has_case = dpu in members and self.held_hosts.get(dpu) == host
+            if not dpu or has_case:
+                continue
+            outside_pool = None if dpu in members else indexed(self._infra.nodes).named(dpu)
+            kept_because = _why_kept(self._services[host]) if self._wanted else ""
+            yield Former(dpu, node, outside_pool, kept_because)
+
+    def stray_gates(self, members: Container[str]) -> Iterator[Obj]:
+        for dpu, gates in self._gates.items():
+            if dpu not in members:
+                yield from filter(gate.holds, gates)
+        for pod in gate.unplaced(self._infra):
+            if pods.is_terminating(pod) or not self._wanted:
+                yield pod
+
+
+def _assigned_host(assigned: Assignment | None) -> str:
+    """Return the host that a DPU serves now. While its assignment changes, that is still the earlier one."""
+    if assigned is None:
+        return ""
+    return assigned.before or assigned.tenant_node
 
 
 def _may_reopen(record: HostService | None) -> bool:
@@ -228,7 +295,7 @@ def held_for(node: Obj, owner: str) -> str:
 def _emptied_for(node: Obj) -> str:
     """Return the DPU for which a hand-over that is still in progress has drained this tenant node, or ''."""
     notes = map_at(node, "metadata", "annotations")
-    in_progress = notes.get(PROGRESS) == HostProgress.HANDING_OVER and dig(node, "spec", "unschedulable")
+    in_progress = notes.get(PROGRESS) == HostProgress.HANDING_OVER and is_cordoned(node)
     return text_at(notes, EMPTIED_FOR) if in_progress else ""
 
 
@@ -240,9 +307,7 @@ def _drained(node: Obj, gates: Sequence[Obj]) -> bool:
     """
     if text_at(node, "metadata", "annotations", f"{_MCO}desiredDrain").startswith("drain-"):
         return True
-    return bool(dig(node, "spec", "unschedulable")) and any(
-        gate.holds(pod) and pods.is_terminating(pod) for pod in gates
-    )
+    return is_cordoned(node) and any(gate.holds(pod) and pods.is_terminating(pod) for pod in gates)
 
 
 def _report(node: Obj, config_hash: str) -> NodeReport | None:
@@ -268,7 +333,7 @@ def _is_back(node: Obj, report: NodeReport | None, *, guarded: bool, wanted: boo
     drain may follow at once. If draining has been disabled, an agent that waits for a drain would wait forever, but its
     DPU still works.
     """
-    if report is None or not is_ready(node) or dig(node, "spec", "unschedulable") or drain_signal(node):
+    if report is None or not is_ready(node) or is_cordoned(node) or drain_signal(node):
         return False
     if wanted:
         return report.can_serve and guarded
@@ -278,7 +343,7 @@ def _is_back(node: Obj, report: NodeReport | None, *, guarded: bool, wanted: boo
 def _host(node: Obj, tenant: TenantCluster, owner: str) -> DrainedHost:
     left = _left(node, tenant)
     return DrainedHost(
-        cordoned=bool(dig(node, "spec", "unschedulable")),
+        cordoned=is_cordoned(node),
         held=bool(held_for(node, owner)),
         left=None if left is None else tuple(name_of(pod) for pod in left),
     )

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from dpu_operator.model import image_references
 from dpu_operator.model.clusters import Evaluated, InfraCluster
-from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
+from dpu_operator.model.fields import is_cordoned, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import DISRUPTION_BUDGET, POD, REPLICA_SET, Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Patch
@@ -127,6 +127,6 @@ def _with(pod: Obj, finalizers: list[str] | None, why: str, empty_host: str = ""
 
 def why_missing(node: Obj) -> str:
     """Return why a DPU has no pod that would block its drain, as a clause for a message."""
-    if dig(node, "spec", "unschedulable"):
+    if is_cordoned(node):
         return "it was cordoned before the gate was created"
     return "its drain gate pod has not been started"

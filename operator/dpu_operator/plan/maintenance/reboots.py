@@ -91,31 +91,42 @@ def evaluate(
     `mapped` has the tenant node of each DPU, `config_hash` identifies the host configuration that the agents should
     have, and `release` is the tenant's version.
     """
-    reports = {name_of(node): boot_report(node) for node in members}
+    reports = {name_of(node): report for node in members if (report := boot_report(node))}
     recreate = infra.spec.maintenance.recreate_pods
-    if not any(reports.values()):
+    if not reports:
         return Reboots(recreate=True, reported=False) if recreate else None
-    nodes = {name_of(node): node for node in tenant.nodes}
-    serving = {text_at(pod, "spec", "nodeName") for pod in infra.pods if is_ready(pod) and not pods.is_terminating(pod)}
+    hosts = {name_of(node): node for node in tenant.nodes}
+    serving = _serving_dpus(infra, reports, config_hash)
     finds_port = (minor_of(release) or _FINDS_PORT) >= _FINDS_PORT
     found = []
-    for node in members:
+    for node in filter(is_unchecked, members):
         name = name_of(node)
-        report = reports[name_of(node)]
-        host = nodes.get(mapped.get(name_of(node), ""))
-        if report is None or host is None or not is_unchecked(node):
+        host = hosts.get(mapped.get(name, ""))
+        booted = _booted(reports[name], infra.now)
+        if host is None or booted is None:
             continue
-        if booted := _booted(report, infra.now):
-            old = _old(tenant.host_pods.get(name_of(host)), booted, finds_port=finds_port)
-            lost = None if old is None else tuple(pod for pod in old if not pods.is_terminating(pod))
-            serves = name in serving and report.can_serve and report.config_hash == config_hash
-            serves = serves and is_ready(node) and is_ready(host) and _has_devices(host, lost or ())
-            found.append(Rebooted(node, name_of(host), booted, serves, lost, ending=lost != old))
-    return Reboots(
-        tuple(sorted(found, key=lambda each: each.host)),
-        recreate=recreate,
-        hidden=None in tenant.host_pods.values(),
-    )
+        old = _old(tenant.host_pods.get(name_of(host)), booted, finds_port=finds_port)
+        found.append(_describe_host(node, host, booted, old, dpu_serves=name in serving))
+    found.sort(key=lambda each: each.host)
+    return Reboots(tuple(found), recreate=recreate, hidden=None in tenant.host_pods.values())
+
+
+def _serving_dpus(infra: InfraCluster, reports: Mapping[str, NodeReport], config_hash: str) -> set[str]:
+    """Return the DPUs whose ovnkube and agent are both ready."""
+    ready_pods = (pod for pod in infra.pods if is_ready(pod) and not pods.is_terminating(pod))
+    with_ovnkube = {text_at(pod, "spec", "nodeName") for pod in ready_pods}
+    with_agent = {dpu for dpu, report in reports.items() if report.can_serve and report.config_hash == config_hash}
+    return with_ovnkube & with_agent
+
+
+def _describe_host(
+    dpu: Obj, host: Obj, booted: dt.datetime, old: tuple[Obj, ...] | None, *, dpu_serves: bool
+) -> Rebooted:
+    """`old` are the host's pods that have lost their network, or None if its pods have not been listed."""
+    lost = None if old is None else tuple(pod for pod in old if not pods.is_terminating(pod))
+    nodes_are_ready = is_ready(dpu) and is_ready(host)
+    serves = dpu_serves and nodes_are_ready and _has_devices(host, lost or ())
+    return Rebooted(dpu, name_of(host), booted, serves, lost, ending=lost != old)
 
 
 def boot_report(node: Obj) -> NodeReport | None:

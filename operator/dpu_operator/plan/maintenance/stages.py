@@ -1,6 +1,20 @@
 """The state machine that decides whether a DPU may go down, and what must happen to its host first.
 
 It is a pure function of the current state, so the operator can be restarted at any point.
+
+| stage | the operator | ends when |
+| --- | --- | --- |
+| SERVING | blocks the DPU's drain | the DPU is about to go down → CORDON, QUEUED or UNKNOWN; without a host → RELEASED |
+| UNKNOWN | waits | it can read and change the tenant's nodes → the stage that these show |
+| QUEUED | waits | the budget has room → CORDON |
+| CORDON | cordons the host | the cordon is observed → LIST_PODS |
+| LIST_PODS | watches the host's pods | they are listed → EVICT, or RELEASED |
+| EVICT | evicts them | none is left → RELEASED |
+| RELEASED | lets the DPU go down | the DPU's drain or its agent's change is over → RETURNING |
+| RETURNING | keeps the cordon | the DPU serves the host again → UNCORDON |
+| UNCORDON | restores the host | that is observed → SERVING |
+
+If the DPU's drain is abandoned, a host that is cordoned already goes on to RETURNING.
 """
 
 import enum

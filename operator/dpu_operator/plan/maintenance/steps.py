@@ -5,13 +5,13 @@ from collections.abc import Iterable, Sequence
 
 from dpu_operator.model.budget import Budget
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import dig, map_at, name_of, parse_time, text_at
+from dpu_operator.model.fields import is_cordoned, map_at, name_of, parse_time, text_at
 from dpu_operator.model.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, HostWork, NodeNote, Patch
 from dpu_operator.model.reasons import Reason
 from dpu_operator.plan.maintenance import gate, pods
-from dpu_operator.plan.maintenance.cases import HELD_FOR, Case, Maintenance, drain_signal, held_for
+from dpu_operator.plan.maintenance.cases import HELD_FOR, Case, Former, Maintenance, drain_signal, held_for
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
 from dpu_operator.plan.maintenance.stages import DrainStage
 from dpu_operator.plan.nodes.host_label import is_in_transition
@@ -43,25 +43,39 @@ def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -
     for pod in maintenance.stray_gates:
         steps.append(gate.opened(pod, "It protects no DPU of the pool."))
     for dpu in maintenance.former:
+        # The agent loses its permission to disrupt the host before the host gets pods again.
         if dpu.node is not None and drain_signal(dpu.node):
-            steps += _on_agent(dpu.node, infra.now)
-        elif not (maintenance.unknown or dpu.kept_because) and name_of(dpu.host) in tenant.workloads:
+            steps += _revoke_disruption(dpu.node, infra.now)
+        elif _may_restore(dpu, tenant, maintenance):
             why = f"{dpu.name} no longer serves it."
             steps += _give_back(infra.owner, maintenances.get(name_of(dpu.host), ()), dpu.host, why)
+    return HostWork(
+        steps=tuple(steps),
+        hosts=_hosts_to_watch(maintenance),
+        # Permitting a change for a hand-over needs no permissions in the tenant, so missing ones are no fault.
+        needs_permissions=maintenance.wanted or any(held_for(node, infra.owner) for node in tenant.nodes),
+        waiting=_waiting_since(maintenance),
+    )
+
+
+def _may_restore(dpu: Former, tenant: TenantCluster, maintenance: Maintenance) -> bool:
+    if maintenance.unknown or dpu.kept_because:
+        return False
+    # Wait until the host has been observed: another controller may be draining it too.
+    return name_of(dpu.host) in tenant.workloads
+
+
+def _hosts_to_watch(maintenance: Maintenance) -> tuple[str, ...]:
     idle = (DrainStage.SERVING, DrainStage.UNKNOWN, DrainStage.QUEUED)
     hosts = {case.dpu.host for case in maintenance.cases if case.host is not None and case.stage not in idle}
     hosts |= {name_of(dpu.host) for dpu in maintenance.former}
-    return HostWork(
-        steps=tuple(steps),
-        hosts=tuple(sorted(hosts)),
-        # Permitting a change for a hand-over needs no permissions in the tenant, so missing ones are no fault.
-        needs_permissions=maintenance.wanted or any(held_for(node, infra.owner) for node in tenant.nodes),
-        waiting={
-            (case.dpu.name, case.dpu.host): case.since
-            for case in maintenance.cases
-            if case.dpu.leaving and case.stage is not DrainStage.RELEASED and case.since
-        },
-    )
+    return tuple(sorted(hosts))
+
+
+def _waiting_since(maintenance: Maintenance) -> dict[tuple[str, str], dt.datetime]:
+    """Return since when each DPU has been waiting for its host's drain, by DPU and host."""
+    waiting = (case for case in maintenance.cases if case.dpu.leaving and case.stage is not DrainStage.RELEASED)
+    return {(case.dpu.name, case.dpu.host): case.since for case in waiting if case.since}
 
 
 def by_node(maintenances: Iterable[Obj]) -> dict[str, list[Obj]]:
@@ -74,53 +88,73 @@ def by_node(maintenances: Iterable[Obj]) -> dict[str, list[Obj]]:
 
 def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]:
     """Yield the patches that unblock the DPU's drain and its agent's change if it may go down, or else block both."""
-    released = case.stage is DrainStage.RELEASED
-    empty = case.dpu.host if released and case.host is not None else ""
-    name = case.dpu.name
-    another = any(gate.holds(pod) and not pods.is_terminating(pod) for pod in case.gates)
-    running = any(gate.holds(pod) and not (pods.is_terminating(pod) or pods.has_ended(pod)) for pod in case.gates)
     for pod in case.gates:
-        if not gate.holds(pod):
-            if wanted:
-                yield gate.closed(pod, f"{name} must not go down before its host is drained.")
-        elif not wanted:
-            yield gate.opened(pod, f"No host is drained for {name} any more.")
-        elif pods.is_terminating(pod) and released:
-            why = f"The host of {name} is empty." if empty else f"{name} serves no host."
-            yield gate.opened(pod, why, empty_host=empty)
-        elif pods.is_terminating(pod) and another and not case.dpu.leaving:
-            yield gate.opened(pod, f"{name} is no longer being drained, and has another gate.")
-        elif pods.has_ended(pod) and running and not case.dpu.leaving:
-            yield gate.opened(pod, f"It has exited, as in a shutdown of {name}, and has been replaced.")
-    may = (released and case.agent_waits) or case.emptied_by_hand_over
-    yield from _on_agent(case.node, now, may=may, empty=empty)
+        if gate.holds(pod):
+            yield from _open_gate(case, pod, wanted=wanted)
+        elif wanted:
+            yield gate.closed(pod, f"{case.dpu.name} must not go down before its host is drained.")
+
+    is_drained_for_agent = case.stage is DrainStage.RELEASED and case.agent_waits
+    if is_drained_for_agent or case.emptied_by_hand_over:
+        yield from _permit_disruption(case)
+    else:
+        yield from _revoke_disruption(case.node, now)
 
 
-def _on_agent(node: Obj, now: dt.datetime, *, may: bool = False, empty: str = "") -> Iterable[HostStep]:
-    """Grant (if `may`) or revoke the agent's permission to apply a change that disrupts its host.
+def _open_gate(case: Case, pod: Obj, *, wanted: bool) -> Iterable[HostStep]:
+    """Yield the patch that removes a gate's finalizer, if the gate no longer has to protect the host."""
+    name = case.dpu.name
+    if not wanted:
+        yield gate.opened(pod, f"No host is drained for {name} any more.")
+        return
+    if pods.is_terminating(pod) and case.stage is DrainStage.RELEASED:
+        empty_host = _drained_host(case)
+        why = f"The host of {name} is empty." if empty_host else f"{name} serves no host."
+        yield gate.opened(pod, why, empty_host=empty_host)
+        return
+    if case.dpu.leaving:
+        return
+
+    # An old gate goes only after its replacement is in place, so that the DPU is never without one.
+    replacements = [each for each in case.gates if gate.holds(each) and not pods.is_terminating(each)]
+    running = [each for each in replacements if not pods.has_ended(each)]
+    if pods.is_terminating(pod) and replacements:
+        yield gate.opened(pod, f"{name} is no longer being drained, and has another gate.")
+    elif pods.has_ended(pod) and running:
+        yield gate.opened(pod, f"It has exited, as in a shutdown of {name}, and has been replaced.")
+
+
+def _drained_host(case: Case) -> str:
+    """Return the host that must still be empty at the moment of its DPU's release, or an empty string."""
+    is_drained = case.stage is DrainStage.RELEASED and case.host is not None
+    return case.dpu.host if is_drained else ""
+
+
+def _permit_disruption(case: Case) -> Iterable[HostStep]:
+    """Let the agent apply a change that disrupts its host. The permission names the boot, so a reboot ends it."""
+    boot = text_at(case.node, "status", "nodeInfo", "bootID")
+    if drain_signal(case.node) != boot:
+        yield _signal(case.node, boot, "Its agent may apply the pending change.", empty_host=_drained_host(case))
+
+
+def _revoke_disruption(node: Obj, now: dt.datetime) -> Iterable[HostStep]:
+    """Revoke the agent's permission to disrupt its host.
 
     The agent learns of a revocation from the response to its next report. The annotation is therefore first set to the
     time of the revocation, and removed once the agent has reported again. The host stays cordoned until then.
     """
-    boot = text_at(node, "status", "nodeInfo", "bootID")
     permission = drain_signal(node)
-    if may:
-        if permission == boot:
-            return
-        value = boot
-        why = "Its agent may apply the pending change."
-    elif permission and not permission.startswith(_ENDED):
-        value = _ENDED + _revocation_time(node, now)
-        why = "Its agent may no longer disrupt the host."
-        empty = ""
-    elif permission and _knows_of_revocation(node, permission, now):
-        value = None
-        why = "Its agent knows that it may no longer disrupt the host."
-        empty = ""
-    else:
+    if not permission:
         return
+    if not permission.startswith(_ENDED):
+        yield _signal(node, _ENDED + _revocation_time(node, now), "Its agent may no longer disrupt the host.")
+    elif _knows_of_revocation(node, permission, now):
+        yield _signal(node, None, "Its agent knows that it may no longer disrupt the host.")
+
+
+def _signal(node: Obj, value: str | None, why: str, *, empty_host: str = "") -> Patch:
     body = {"metadata": {"annotations": {node_report.HOST_DRAINED: value}}}
-    yield Patch(Ref(NODE, None, name_of(node)), body, why, empty_host=empty)
+    return Patch(Ref(NODE, None, name_of(node)), body, why, empty_host=empty_host)
 
 
 def _ended_at(permission: str) -> dt.datetime | None:
@@ -184,7 +218,7 @@ def _hold(infra: InfraCluster, host: Obj, dpu: str, budget: Budget) -> HostStep:
     """Return the patch that cordons the host. It also records for which DPU, and whether it was already cordoned."""
     notes = map_at(host, "metadata", "annotations")
     # If the host was uncordoned manually during the drain, that overrides what was recorded before.
-    before = (notes.get(CORDONED_BEFORE) or "true") if dig(host, "spec", "unschedulable") else "false"
+    before = (notes.get(CORDONED_BEFORE) or "true") if is_cordoned(host) else "false"
     marks = {
         HELD_FOR: f"{infra.owner} {dpu}",
         CORDONED_BEFORE: before,
@@ -255,7 +289,7 @@ def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterabl
     """Restore the host's earlier state. The NodeMaintenance is deleted first, because that always uncordons it."""
     ours = [each for each in there if text_at(each, "metadata", "annotations", OWNER_ANNOTATION) == owner]
     before = text_at(host, "metadata", "annotations", CORDONED_BEFORE)
-    cordoned = bool(dig(host, "spec", "unschedulable"))
+    cordoned = is_cordoned(host)
     if ours and before == "true" and cordoned:
         body = {"metadata": _same(host) | {"annotations": {CORDONED_BEFORE: _AGAIN}}}
         again = "The host must be cordoned again after its NodeMaintenance is deleted, because it was cordoned before."
@@ -271,8 +305,9 @@ def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterabl
         body = {"metadata": _same(host) | {"annotations": dict.fromkeys((HELD_FOR, CORDONED_BEFORE, DRAINED_SINCE))}}
         yield Patch(Ref(NODE, None, name_of(host)), body, why, in_tenant=True)
         return
-    others = any(not pods.is_terminating(each) for each in there)
-    stays = before == _AGAIN or (cordoned and (others or before == "true"))
+    has_other_maintenance = any(not pods.is_terminating(each) for each in there)
+    has_foreign_cordon = cordoned and (has_other_maintenance or before == "true")
+    stays = has_foreign_cordon or before == _AGAIN
     labels = {REMEDIATION: None} if text_at(host, "metadata", "annotations", EXCLUDED) else {}
     marks = dict.fromkeys((HELD_FOR, CORDONED_BEFORE, DRAINED_SINCE, EXCLUDED))
     body = {

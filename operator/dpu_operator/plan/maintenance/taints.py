@@ -18,6 +18,7 @@ if most hosts are affected, and a grace period after the operator has been unabl
 import datetime as dt
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Self
 
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import dig, full_name, list_at, name_of, parse_time, text_at, uid_of
@@ -65,6 +66,11 @@ class TaintedHost:
     spared: str = ""
     """Why its pods are not evicted, or why it gets no taint, as a clause."""
 
+    @property
+    def is_failing(self) -> bool:
+        """Whether it is closed, and nothing has spared its pods from the eviction that is still to come."""
+        return self.wanted.keys() == {NO_SCHEDULE} and not (self.spared or self.is_recovering)
+
 
 @dataclass(frozen=True, slots=True)
 class Taints:
@@ -85,24 +91,41 @@ def evaluate(infra: InfraCluster, tenant: TenantCluster, services: Services, own
     settings = infra.spec.maintenance
     if not settings.taint_hosts and not any(tainted_by(node) == infra.owner for node in tenant.nodes):
         return None
-    nodes_known = {tenant.nodes_visibility, infra.nodes_visibility} == {Visibility.PRESENT}
-    if tenant.link.state is not LinkState.UP or not nodes_known or not infra.pool.settled:
+    if not _are_nodes_known(infra, tenant):
         return Taints(known=False)
     in_use = {host: each for host, each in services.items() if host in own and each.service is not Service.UNUSED}
     rules = _Rules(infra, tenant, settings, in_use)
-    others = set(map(full_name, infra.others))
+    protected = in_use if settings.taint_hosts else {}
     hosts = []
     foreign = []
     for node in sorted(tenant.nodes, key=name_of):
         owner = tainted_by(node)
-        if owner == infra.owner:
+        record = protected.get(name_of(node))
+        if owner == infra.owner:  # first, because our taint must also be removed from a host that is no longer ours
             hosts.append(rules.decide(node, services[name_of(node)]))
-        elif settings.taint_hosts and (record := in_use.get(name_of(node))):
-            if is_tainted_by_hand(node) or (owner in others and not _has_changed_hands(infra, record, owner)):
-                foreign.append(node)
-            elif owner or record.service in UNSERVED:  # any other taint is adopted
-                hosts.append(rules.decide(node, record))
+        elif record is None:
+            continue
+        elif _has_foreign_taint(infra, node, record):
+            foreign.append(node)
+        elif owner or record.service in UNSERVED:  # any other taint is adopted
+            hosts.append(rules.decide(node, record))
+    # Evictions come last, because their limits apply to all hosts together.
     return Taints(tuple(rules.with_next_eviction(hosts)), tuple(foreign))
+
+
+def _are_nodes_known(infra: InfraCluster, tenant: TenantCluster) -> bool:
+    knows_hosts = tenant.link.state is LinkState.UP and tenant.nodes_visibility is Visibility.PRESENT
+    knows_dpus = infra.pool.settled and infra.nodes_visibility is Visibility.PRESENT
+    return knows_hosts and knows_dpus
+
+
+def _has_foreign_taint(infra: InfraCluster, node: Obj, record: HostService) -> bool:
+    """Return whether an administrator or another resource is responsible for the host's taint."""
+    owner = tainted_by(node)
+    if not owner:
+        return is_tainted_by_hand(node)
+    owner_exists = owner in map(full_name, infra.others)
+    return owner_exists and not _has_changed_hands(infra, record, owner)
 
 
 def _has_changed_hands(infra: InfraCluster, record: HostService, owner: str) -> bool:
@@ -111,7 +134,36 @@ def _has_changed_hands(infra: InfraCluster, record: HostService, owner: str) -> 
     return bool(record.dpu.name) and of_owner is not None and record.host not in of_owner
 
 
+@dataclass(frozen=True, slots=True)
+class _Outage:
+    """How many of a resource's hosts are affected. A fault of most is probably not one that moving pods can help."""
+
+    total: int
+    unserved: int
+    silent: int
+    """The hosts whose DPU is silent although no work on it is planned."""
+
+    @classmethod
+    def count(cls, in_use: Services, *, at_rest: int) -> Self:
+        records = in_use.values()
+        return cls(
+            total=len(records) + at_rest,
+            unserved=sum(record.service in UNSERVED for record in records),
+            silent=sum(record.evidence is Evidence.DPU_SILENT and not record.work for record in records),
+        )
+
+    @property
+    def most_fail(self) -> bool:
+        return self.unserved > self.total / 2
+
+    @property
+    def most_are_silent(self) -> bool:
+        return self.silent > 1 and self.silent > self.total / 2
+
+
 class _Rules:
+    """The transitions in the module's table."""
+
     def __init__(
         self, infra: InfraCluster, tenant: TenantCluster, settings: MaintenanceSettings, in_use: Services
     ) -> None:
@@ -120,11 +172,7 @@ class _Rules:
         self._in_use = in_use
         self._delay = None if infra.deleting else settings.evict_after
         self._observes_from = tenant.link.since + CONNECTED_FOR if tenant.link.since else infra.now
-        self._total = len(in_use) + infra.at_rest.total
-        self._unserved = sum(record.service in UNSERVED for record in in_use.values())
-        self._most_fail = 2 * self._unserved > self._total
-        silent = sum(record.evidence is Evidence.DPU_SILENT and not record.work for record in in_use.values())
-        self._most_are_silent = silent > 1 and 2 * silent > self._total
+        self._outage = _Outage.count(in_use, at_rest=infra.at_rest.total)
 
     def decide(self, node: Obj, record: HostService) -> TaintedHost:
         """Return a host's taints, without a new eviction."""
@@ -144,7 +192,7 @@ class _Rules:
             return host
         if self._now < self._observes_from:
             return replace(host, due=self._observes_from, spared="the operator has only just connected")
-        if record.evidence is Evidence.DPU_SILENT and self._most_are_silent:
+        if record.evidence is Evidence.DPU_SILENT and self._outage.most_are_silent:
             return replace(host, spared="most DPUs are silent, so the infra cluster has probably only lost contact")
         return self._closed(host)
 
@@ -158,19 +206,28 @@ class _Rules:
         return replace(host, wanted={NO_SCHEDULE: since}, is_recovering=True, due=stable_at)
 
     def _closed(self, host: TaintedHost) -> TaintedHost:
-        present = {} if _is_recovering(host.node) else effects(host.node, self._now)
-        since = present.get(NO_SCHEDULE, self._now)
+        """Return a host that gets no new pods, with the start of its delay if that runs."""
         if self._delay is None:
             return replace(host, wanted={NO_SCHEDULE: _NOT_STARTED})
-        if NO_EXECUTE in present and not (self._most_fail or host.record.traffic is Traffic.FLOWING):
+        # The time on a recovering host is that of its recovery, so its delay starts again.
+        present = {} if _is_recovering(host.node) else effects(host.node, self._now)
+        since = present.get(NO_SCHEDULE, self._now)
+
+        # This comes before the test for evidence, because doubt alone does not end an eviction.
+        ends_eviction = self._outage.most_fail or host.record.traffic is Traffic.FLOWING
+        if NO_EXECUTE in present and not ends_eviction:
             return replace(host, wanted={NO_SCHEDULE: since, NO_EXECUTE: present[NO_EXECUTE]})
+
         is_connecting = self._now < self._observes_from
         if is_connecting or host.record.service is Service.UNKNOWN:
-            kept = since if self._now - since >= ESTABLISHED_AFTER else _NOT_STARTED
+            is_established = self._now - since >= ESTABLISHED_AFTER
+            kept = since if is_established else _NOT_STARTED
             due = self._observes_from if is_connecting else None
             return replace(host, wanted={NO_SCHEDULE: kept}, due=due, spared="the operator lacks current evidence")
-        spared = self._why_spared(host.record)
-        return replace(host, wanted={NO_SCHEDULE: _NOT_STARTED if spared else since}, spared=spared)
+
+        if spared := self._why_spared(host.record):
+            return replace(host, wanted={NO_SCHEDULE: _NOT_STARTED}, spared=spared)
+        return replace(host, wanted={NO_SCHEDULE: since})
 
     def _why_spared(self, record: HostService) -> str:
         """Return why the delay does not run, or ''."""
@@ -179,29 +236,32 @@ class _Rules:
         if not record.evidence.traffic.has_stopped:
             is_flowing = record.evidence.traffic is Traffic.FLOWING
             return "they keep their network" if is_flowing else "nothing proves that they have lost their network"
-        if self._most_fail:
-            return f"{self._unserved} of {self._total} hosts are not served, which is more than half"
+        if self._outage.most_fail:
+            return f"{self._outage.unserved} of {self._outage.total} hosts are not served, which is more than half"
         if record.work:
             return _RESTARTING
         return "" if record.is_ready else "its Node is not Ready, which Kubernetes handles itself"
 
     def with_next_eviction(self, hosts: Sequence[TaintedHost]) -> Iterator[TaintedHost]:
         """Add `NoExecute` to the host that has failed longest, if it is due. Record what the others wait for."""
-        evicted = [host.wanted[NO_EXECUTE] for host in hosts if NO_EXECUTE in host.wanted]
-        for host in sorted(hosts, key=lambda each: each.wanted.get(NO_SCHEDULE, self._now)):
-            is_failing = list(host.wanted) == [NO_SCHEDULE] and not (host.spared or host.is_recovering)
-            if self._delay is None or not is_failing:
+        evictions = [host.wanted[NO_EXECUTE] for host in hosts if NO_EXECUTE in host.wanted]
+        longest_first = sorted(hosts, key=lambda host: host.wanted.get(NO_SCHEDULE, self._now))
+        for host in longest_first:
+            if self._delay is None or not host.is_failing:
                 yield host
                 continue
-            due = max([host.wanted[NO_SCHEDULE] + self._delay, *(time + EVICTION_INTERVAL for time in evicted)])
+            due = host.wanted[NO_SCHEDULE] + self._delay
+            if evictions:
+                due = max(due, max(evictions) + EVICTION_INTERVAL)
+
             if self._now < due:
                 yield replace(host, due=due)
             elif starts_until := host.record.dpu.starts_until:
                 yield replace(host, due=starts_until, spared=_RESTARTING)
-            elif len(evicted) >= self._settings.max_evicted_hosts:
+            elif len(evictions) >= self._settings.max_evicted_hosts:
                 yield replace(host, spared="spec.maintenance.maxEvictedHosts is reached")
             else:
-                evicted.append(self._now)
+                evictions.append(self._now)
                 yield replace(host, wanted={**host.wanted, NO_EXECUTE: self._now})
 
 
@@ -243,7 +303,8 @@ def steps(infra: InfraCluster, taints: Taints) -> Iterator[Patch]:
         # A time that is not valid would never pass, so it is written again.
         before = effects(host.node, _NOT_STARTED)
         owner = infra.owner if host.wanted else ""
-        if (before, tainted_by(host.node), _is_recovering(host.node)) == (host.wanted, owner, host.is_recovering):
+        has_taints = before == host.wanted and _is_recovering(host.node) == host.is_recovering
+        if has_taints and tainted_by(host.node) == owner:
             continue
         reason, why = _describe(host, before)
         body = patch_body(host.node, host.wanted, owner, is_recovering=host.is_recovering)

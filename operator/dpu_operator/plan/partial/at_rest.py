@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from dpu_operator.model.clusters import Evaluated
-from dpu_operator.model.fields import dig, is_ready, labels_of, list_at, name_of, text_at
+from dpu_operator.model.fields import is_cordoned, is_ready, labels_of, list_at, name_of, text_at
 from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.model.kinds import Obj
 from dpu_operator.plan.conditions.drain_gate_ready import TOPOLOGY
@@ -71,7 +71,7 @@ def _at_rest(situation: Situation, records: Evaluated[Health]) -> Iterator[tuple
 
 
 def _is_in_use(node: Obj) -> bool:
-    return is_ready(node) and not pool_state.failing_condition(node) and not dig(node, "spec", "unschedulable")
+    return is_ready(node) and not pool_state.failing_condition(node) and not is_cordoned(node)
 
 
 def _is_quiet(fact: Fact) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dpu_operator.hosts.model import Inventory
 from dpu_operator.hosts.plan.placement import resources
 from dpu_operator.hosts.plan.placement.replicas import FUNCTION, Replica
-from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.fields import dig, is_cordoned, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.kinds import NAMESPACE, VOLUME, VOLUME_CLAIM, Obj
 from dpu_operator.model.selectors import is_tolerated, matches, matches_node
 from dpu_operator.plan.maintenance.pods import UNSCHEDULABLE, tolerates
@@ -87,7 +87,7 @@ class Scheduler:
         yield from (f"volume {name_of(each)}" for each in volumes if not _reaches(node, each))
         if not pinned:  # otherwise the pod bypasses the scheduler
             yield from _taints(node, pod)
-            if dig(node, "spec", "unschedulable") and not tolerates(pod, UNSCHEDULABLE):  # nodeunschedulable
+            if is_cordoned(node) and not tolerates(pod, UNSCHEDULABLE):  # nodeunschedulable
                 yield "a cordon"
         yield from self._lacks(replica, name, Counter())
 
