@@ -2,7 +2,7 @@
 
 import dataclasses
 import datetime as dt
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import text_at
@@ -243,34 +243,42 @@ def _steps(
     if not infra.live_complete:
         return (), ()
     foreign = tuple(ref for ref in desired if ref in infra.live and not is_ours(infra.live[ref], infra.owner))
-    blocked = any(ref.kind != MACHINE_CONFIG for ref in foreign)
-    steps: list[Step] = []
-    for ref, obj in desired.items():
-        if ref in foreign or (blocked and ref.kind == DAEMON_SET):
-            # Do not start pods that would mount an object that has our name but another owner.
-            continue
-        live = infra.live.get(ref)
-        why = differs(obj, live) if live is not None else "It does not exist."
-        if why:
-            reason = why if live is None else f"{why} is out of date."
-            extra = extra_keys(obj, live) if live is not None else ()
-            steps.append(
-                Apply(
-                    ref, obj, reason, replaces=live is not None,
-                    uid=text_at(live, "metadata", "uid"), source_version=sources.get(ref, ""), drop_keys=extra,
-                    recreate=live is not None and retyped(obj, live),
-                    disruption=Disruption.REBOOT if ref.kind == MACHINE_CONFIG else Disruption.NONE,
-                )
-            )  # fmt: skip
-    steps += [
-        Delete(ref, live["metadata"]["uid"], "It is no longer needed.")
-        for ref, live in infra.live.items()
-        if ref not in desired
-        and ref not in keep
-        and is_ours(live, infra.owner)
-        and not live["metadata"].get("deletionTimestamp")
-    ]
-    return tuple(steps), foreign
+    writable = [ref for ref in desired if ref not in foreign]
+    # Do not start pods that would mount an object that has our name but another owner.
+    if any(ref.kind != MACHINE_CONFIG for ref in foreign):
+        writable = [ref for ref in writable if ref.kind != DAEMON_SET]
+    applies = (_apply_step(ref, desired[ref], infra.live.get(ref), sources.get(ref, "")) for ref in writable)
+    # Deletions come last, when no applied object refers to the obsolete ones any more.
+    steps: tuple[Step, ...] = (*filter(None, applies), *_delete_steps(infra, needed=keep.union(desired)))
+    return steps, foreign
+
+
+def _apply_step(ref: Ref, wanted: Obj, live: Obj | None, source_version: str) -> Apply | None:
+    """Return the step that creates or updates an object, or None if it is current."""
+    disruption = Disruption.REBOOT if ref.kind == MACHINE_CONFIG else Disruption.NONE
+    if live is None:
+        return Apply(ref, wanted, "It does not exist.", source_version=source_version, disruption=disruption)
+    changed_field = differs(wanted, live)
+    if not changed_field:
+        return None
+    return Apply(
+        ref,
+        wanted,
+        f"{changed_field} is out of date.",
+        replaces=True,
+        uid=text_at(live, "metadata", "uid"),
+        source_version=source_version,
+        drop_keys=extra_keys(wanted, live),
+        recreate=retyped(wanted, live),
+        disruption=disruption,
+    )
+
+
+def _delete_steps(infra: InfraCluster, *, needed: frozenset[Ref]) -> Iterator[Delete]:
+    for ref, live in infra.live.items():
+        is_obsolete = ref not in needed and is_ours(live, infra.owner)
+        if is_obsolete and not live["metadata"].get("deletionTimestamp"):
+            yield Delete(ref, live["metadata"]["uid"], "It is no longer needed.")
 
 
 def _wanted_leases(infra: InfraCluster, mapped: Mapping[str, str], services: Services) -> tuple[str, ...]:

@@ -91,25 +91,41 @@ def _subset(want: Any, have: Any, path: str) -> str:
     `automountServiceAccountToken`), and `desired` must not set them elsewhere.
     """
     if have is None:
-        return "" if want is None or want in ("", [], {}) else path
+        is_empty = want in (None, "", [], {})
+        return "" if is_empty else path
     if isinstance(want, dict):
-        if not isinstance(have, dict):
-            return path
-        for key, value in want.items():
-            if type(value) is str and value == have.get(key):
-                continue  # fast path for most fields: no need to build the path
-            where = f"{path}[{key}]" if path.endswith(("labels", "annotations", "matchLabels")) else f"{path}.{key}"
-            if found := _subset(value, have.get(key), where):
-                return found
-        return ""
+        return _subset_of_dict(want, have, path)
     if isinstance(want, list):
-        if path == "metadata.ownerReferences":
-            return "" if isinstance(have, list) and all(_among(reference, have) for reference in want) else path
-        if not isinstance(have, list) or len(want) != len(have):
-            return path
-        pairs = enumerate(zip(want, have, strict=True))
-        return next((found for i, (w, h) in pairs if (found := _subset(w, h, f"{path}[{i}]"))), "")
-    return "" if want == have and isinstance(want, bool) == isinstance(have, bool) else path
+        return _subset_of_list(want, have, path)
+    is_equal = want == have and isinstance(want, bool) == isinstance(have, bool)  # in Python, True == 1
+    return "" if is_equal else path
+
+
+def _subset_of_dict(want: Obj, have: Any, path: str) -> str:
+    if not isinstance(have, dict):
+        return path
+    has_dotted_keys = path.endswith(("labels", "annotations", "matchLabels"))
+    for key, value in want.items():
+        if type(value) is str and value == have.get(key):
+            continue  # fast path for most fields: no need to build the path
+        where = f"{path}[{key}]" if has_dotted_keys else f"{path}.{key}"
+        if found := _subset(value, have.get(key), where):
+            return found
+    return ""
+
+
+def _subset_of_list(want: list[Any], have: Any, path: str) -> str:
+    if not isinstance(have, list):
+        return path
+    if path == "metadata.ownerReferences":
+        has_all = all(_among(reference, have) for reference in want)
+        return "" if has_all else path
+    if len(want) != len(have):
+        return path
+    for index, item in enumerate(want):
+        if found := _subset(item, have[index], f"{path}[{index}]"):
+            return found
+    return ""
 
 
 def _among(want: Obj, have: list[Any]) -> bool:

@@ -118,46 +118,61 @@ class RegistryClient:
         self, reference: Reference, path: str, accept: str = "*/*", *, method: str = "GET"
     ) -> AsyncIterator[aiohttp.ClientResponse]:
         """Yield an HTTP 200 response, after authenticating if required. Requests to one registry are serialized."""
+        async with self._transport.lock(reference.host):
+            async with self._request(reference, path, accept, method) as response:
+                if response.status == 200:
+                    yield response
+                    return
+                offered = _challenges(response)
+                refusal = await self._transport.refusal(response)
+                if not (offered or self._may_hide_challenge(reference, response.status)):
+                    raise self._denied(reference) if response.status == 401 else refusal
+
+            offered = offered or await self._root_challenges(reference)
+            if not offered:
+                raise refusal
+            key = _repository_key(reference)
+            self._headers.pop(key, None)  # first, so that a failed login does not leave the rejected token
+            self._headers[key] = await self._login(reference, offered, self._authority(reference.host))
+
+            async with self._request(reference, path, accept, method) as response:
+                if response.status == 401:
+                    raise self._denied(reference)
+                if response.status != 200:
+                    raise await self._transport.refusal(response)
+                yield response
+
+    @contextlib.asynccontextmanager
+    async def _request(
+        self, reference: Reference, path: str, accept: str, method: str
+    ) -> AsyncIterator[aiohttp.ClientResponse]:
+        """Send one request, with the scheme and the authorization that have worked for this repository."""
+        key = _repository_key(reference)
         url = _url(reference, path)
         plain = url.with_scheme("http")
+        target = plain if key in self._plain else url
+        headers = {"Accept": accept}
+        if key in self._headers:
+            headers["Authorization"] = self._headers[key]
         authority = self._authority(reference.host)
         insecure = self._sources.mirrors.is_insecure(reference)
-        key = (reference.host, reference.repository)
-        async with self._transport.lock(reference.host):
-            for attempt in (1, 2):
-                headers = {"Accept": accept}
-                if key in self._headers:
-                    headers["Authorization"] = self._headers[key]
-                target = plain if key in self._plain else url
-                async with self._transport.request(method, target, headers, authority, insecure=insecure) as response:
-                    if response.url.origin() == plain.origin():
-                        self._plain.add(key)
-                    if response.status == 200:
-                        yield response
-                        return
-                    if response.status == 401 and attempt == 2:
-                        raise self._denied(reference)
-                    offered = challenge.parse(response.headers.getall("WWW-Authenticate", ()))
-                    refusal = await self._transport.refusal(response)
-                    challenged = response.status == 401 and bool(offered)
-                    # Some registries send their challenge only at /v2/, and report private images as missing to
-                    # anonymous clients.
-                    anonymous = "Authorization" not in headers and self._sources.logins.of(reference) is not None
-                    if not challenged and not (anonymous and response.status in (401, 403, 404)):
-                        raise self._denied(reference) if response.status == 401 else refusal
-                if not challenged:
-                    offered = await self._root_challenges(reference, authority, insecure=insecure)
-                    if not offered:
-                        raise refusal
-                self._headers.pop(key, None)
-                self._headers[key] = await self._login(reference, offered, authority)
+        async with self._transport.request(method, target, headers, authority, insecure=insecure) as response:
+            if response.url.origin() == plain.origin():
+                self._plain.add(key)
+            yield response
 
-    async def _root_challenges(
-        self, reference: Reference, authority: str, *, insecure: bool
-    ) -> tuple[challenge.Challenge, ...]:
+    def _may_hide_challenge(self, reference: Reference, status: int) -> bool:
+        """Some registries send their challenge only at /v2/, and show anonymous clients no private image."""
+        was_anonymous = _repository_key(reference) not in self._headers
+        has_login = self._sources.logins.of(reference) is not None
+        return was_anonymous and has_login and status in (401, 403, 404)
+
+    async def _root_challenges(self, reference: Reference) -> tuple[challenge.Challenge, ...]:
         """Return the challenges that the registry sends at /v2/, if it requires authentication."""
+        authority = self._authority(reference.host)
+        insecure = self._sources.mirrors.is_insecure(reference)
         async with self._transport.request("GET", _root(reference), {}, authority, insecure=insecure) as response:
-            return challenge.parse(response.headers.getall("WWW-Authenticate", ())) if response.status == 401 else ()
+            return _challenges(response)
 
     async def _login(self, reference: Reference, offered: tuple[challenge.Challenge, ...], authority: str) -> str:
         """Authenticate, and return the value for the Authorization header."""
@@ -218,6 +233,14 @@ class RegistryClient:
 
     def _authority(self, host: str) -> str:
         return f"{self._sources.authorities.get(host, '')}\n{self._sources.trusted}".strip()
+
+
+def _repository_key(reference: Reference) -> tuple[str, str]:
+    return reference.host, reference.repository
+
+
+def _challenges(response: aiohttp.ClientResponse) -> tuple[challenge.Challenge, ...]:
+    return challenge.parse(response.headers.getall("WWW-Authenticate", ())) if response.status == 401 else ()
 
 
 def _url(reference: Reference, path: str) -> URL:

@@ -18,7 +18,7 @@ from prometheus_client.registry import Collector
 from dpu_operator import __version__
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.kinds import Obj
-from dpu_operator.model.planned import TenantPlan
+from dpu_operator.model.planned import Counts, TenantPlan
 from dpu_operator.plan.health import capacity
 from dpu_operator.plan.reports import REPORT_MAX_AGE, report_on
 from dpu_shared.card_report import CardReport, FunctionReport
@@ -138,6 +138,11 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
         },
     )
     counts = {name: plan.counts for name, plan in plans.items()}
+    yield from _counts(counts)
+    yield from _progress(plans)
+
+
+def _counts(counts: Mapping[str, Counts]) -> Iterable[Metric]:
     yield _gauge(
         "dpus",
         "Number of DPUs in the pool, by the state that their agent reports, or else AgentSilent or NotReported.",
@@ -186,6 +191,9 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
         ("resource", "host", "effect"),
         {(name, *taint): 1 for name, each in counts.items() for taint in islice(each.tainted.items(), NAMED)},
     )
+
+
+def _progress(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
     yield _gauge(
         "rollout_hosts",
         "Number of hosts in spec.hosts, by state: done, in_progress or waiting.",
@@ -207,7 +215,7 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
         "agent_oldest_report_timestamp_seconds",
         "Time of the last report of the agent that has been silent the longest. Agents report every minute.",
         ("resource",),
-        {(name,): each.last_heard.timestamp() for name, each in counts.items() if each.last_heard},
+        {(name,): plan.counts.last_heard.timestamp() for name, plan in plans.items() if plan.counts.last_heard},
     )
 
 

@@ -39,14 +39,7 @@ def build_status(plan: TenantPlan, *, before: Obj, generation: int, now: dt.date
 
 def state(conditions: Sequence[Condition], counts: Counts, hosts: Obj | None = None) -> str:
     """Return `Ready` or the most important reason, with its progress or its host, as in `Updating 1/3`."""
-    by_type = {condition.type: condition for condition in conditions}
-    summary = [by_type[kind] for kind in ("Degraded", "Progressing") if kind in by_type]
-    bad = [each for each in summary if each.status is Truth.TRUE]
-    # A deletion takes precedence over earlier problems.
-    found = next((each for each in bad if each.reason is Reason.REMOVING), next(iter(bad), None))
-    if found is None:
-        others = (each for each in conditions if each not in summary and each.status is not good_status(each.type))
-        found = min(others, key=lambda each: (wait_order(each), each.type in TYPES), default=None)
+    found = _most_important(conditions)
     if found is None:
         return "Ready"
     if hosts and found.reason in (Reason.HANDING_OVER, Reason.TAKING_BACK):
@@ -58,6 +51,20 @@ def state(conditions: Sequence[Condition], counts: Counts, hosts: Obj | None = N
         done = counts.updated if found.reason is Reason.UPDATING else counts.serving
         return f"{found.reason} {done}/{counts.total}"
     return "TenantUnreachable" if found.reason is Reason.UNREACHABLE else str(found.reason)
+
+
+def _most_important(conditions: Sequence[Condition]) -> Condition | None:
+    """Return the condition whose reason describes the resource, or None if all are good."""
+    by_type = {condition.type: condition for condition in conditions}
+    summary = [by_type[kind] for kind in ("Degraded", "Progressing") if kind in by_type]
+    active = [each for each in summary if each.status is Truth.TRUE]
+    for each in active:
+        if each.reason is Reason.REMOVING:  # a deletion takes precedence over earlier problems
+            return each
+    if active:
+        return active[0]
+    others = (each for each in conditions if each not in summary and each.status is not good_status(each.type))
+    return min(others, key=lambda each: (wait_order(each), each.type in TYPES), default=None)
 
 
 _COUNTED = (

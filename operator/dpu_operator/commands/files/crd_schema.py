@@ -67,28 +67,45 @@ def with_defaults(value: Any, schema: Obj) -> Any:
 def validate(path: Path, name: str, value: Any, schema: Obj) -> None:
     """Raise a UserError for the first violation in the field `name` of the file `path`."""
     if problem := _value_problem(value, schema):
-        raise UserError(f"In {path}, {name} {problem[0]}.", problem[1])
+        message, hint = problem
+        raise UserError(f"In {path}, {name} {message}.", hint)
     if fields := schema.get("properties"):
-        reject_unknown_fields(path, f"{name}.", value, fields)
+        reject_unknown_fields(path, f"{name}.", value, fields)  # first, because a missing field may be misspelled
         value = without_nulls(value)
-        for key in schema.get("required", ()):
-            if key not in value:
-                raise UserError(f"The OVNKubeConfig in {path} has no {name}.{key}.", f"Add {name}.{key}.")
+        _require_fields(path, name, value, schema)
+    _validate_items(path, name, value, schema)
+    _validate_rules(path, name, value, schema)  # last, because the rules rely on the items' types
+
+
+def _require_fields(path: Path, name: str, value: Obj, schema: Obj) -> None:
+    for key in schema.get("required", ()):
+        if key not in value:
+            raise UserError(f"The OVNKubeConfig in {path} has no {name}.{key}.", f"Add {name}.{key}.")
+
+
+def _validate_items(path: Path, name: str, value: Any, schema: Obj) -> None:
     if isinstance(value, dict):
+        fields = schema.get("properties")
         for key, item in value.items():
             validate(path, f"a key of {name}", key, {"type": "string", "minLength": 1})
-            validate(path, f"{name}.{key}", item, fields[key] if fields else schema["additionalProperties"])
+            item_schema = fields[key] if fields else schema["additionalProperties"]
+            validate(path, f"{name}.{key}", item, item_schema)
     elif isinstance(value, list):
         for index, item in enumerate(value):
             validate(path, f"{name}[{index}]", item, schema["items"])
+
+
+def _validate_rules(path: Path, name: str, value: Any, schema: Obj) -> None:
     for rule in schema.get("x-kubernetes-validations", ()):
-        if not compile_rule(rule["rule"])(value):
-            # The CRD's messages have the form "<field> <problem>: <remedy>".
-            field, _, rest = rule["message"].partition(" ")
-            message, _, remedy = rest.partition(": ")
-            subject = f"{name}.{field}" if field in (fields or ()) else name
-            hint = remedy[:1].upper() + remedy[1:] or f"Add or remove {field}."
-            raise UserError(f"In {path}, {subject} {message.rstrip('.')}.", hint)
+        is_satisfied = compile_rule(rule["rule"])
+        if is_satisfied(value):
+            continue
+        # The CRD's messages have the form "<field> <problem>: <remedy>".
+        field, _, rest = rule["message"].partition(" ")
+        message, _, remedy = rest.partition(": ")
+        subject = f"{name}.{field}" if field in schema.get("properties", ()) else name
+        hint = remedy[0].upper() + remedy[1:] if remedy else f"Add or remove {field}."
+        raise UserError(f"In {path}, {subject} {message.rstrip('.')}.", hint)
 
 
 def reject_unknown_fields(

@@ -95,32 +95,50 @@ def _run(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
 
 def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[str]:
     """Yield a message for each combination of options that is not valid."""
-    writes = arguments.apply or arguments.remove or moves_hosts
-    selects = arguments.all or arguments.selector is not None
+    changes_setup = arguments.apply or arguments.remove
+    writes = changes_setup or moves_hosts
     if arguments.workload and (writes or arguments.list):
         yield "--workload only prints a command: do not combine it with another action, such as --apply"
-    if arguments.verify is not None and arguments.hand_over is None:
+    yield from _options_without_action(arguments, moves_hosts=moves_hosts)
+    yield from _selection_conflicts(arguments, moves_hosts=moves_hosts)
+    if arguments.output == "json" and changes_setup:
+        yield "-o json is for the printed objects, and for --list, --hand-over and --take-back"
+    prompts = writes and not (arguments.yes or arguments.dry_run)
+    if prompts and arguments.filename == "-":
+        yield STDIN_IS_TAKEN
+    yield from _misplaced_settings(arguments, moves_hosts=moves_hosts)
+
+
+def _options_without_action(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[str]:
+    hands_over = arguments.hand_over is not None
+    if arguments.verify is not None and not hands_over:
         yield "--verify and --no-verify are for --hand-over"
-    if arguments.verify_label and arguments.hand_over is None:
+    if arguments.verify_label and not hands_over:
         yield "--verify-label is for --hand-over"
     if arguments.allow_stranded and not moves_hosts:
         yield "--allow-stranded is for --hand-over and --take-back"
     if arguments.undo and not arguments.workload:
         yield "--undo is for --workload"
-    if moves_hosts and selects == bool(arguments.hand_over or arguments.take_back):
+
+
+def _selection_conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[str]:
+    has_selector = arguments.all or arguments.selector is not None
+    has_names = bool(arguments.hand_over or arguments.take_back)
+    has_exactly_one = has_selector != has_names
+    if moves_hosts and not has_exactly_one:
         yield "--hand-over and --take-back need either the names of hosts, or --selector, or --all"
-    if selects and not (moves_hosts or arguments.list):
+    if has_selector and not (moves_hosts or arguments.list):
         yield "--all and --selector are for --hand-over, --take-back and --list"
-    if arguments.output == "json" and (arguments.apply or arguments.remove):
-        yield "-o json is for the printed objects, and for --list, --hand-over and --take-back"
-    if writes and arguments.filename == "-" and not (arguments.yes or arguments.dry_run):
-        yield STDIN_IS_TAKEN
-    settings = {
-        "--ip-forwarding": arguments.ip_forwarding,
-        "--primary-networks": arguments.primary_networks is not None,
-    }
+
+
+def _misplaced_settings(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[str]:
     if moves_hosts or arguments.list or arguments.remove:
-        yield from (f"{option} affects all hosts: use it with --apply" for option, given in settings.items() if given)
-    for option, value in (("--timeout", arguments.timeout), ("--max-unavailable", arguments.max_unavailable)):
-        if value is not None and not moves_hosts:
-            yield f"{option} is for --hand-over and --take-back"
+        if arguments.ip_forwarding:
+            yield "--ip-forwarding affects all hosts: use it with --apply"
+        if arguments.primary_networks is not None:
+            yield "--primary-networks affects all hosts: use it with --apply"
+    if not moves_hosts:
+        if arguments.timeout is not None:
+            yield "--timeout is for --hand-over and --take-back"
+        if arguments.max_unavailable is not None:
+            yield "--max-unavailable is for --hand-over and --take-back"

@@ -99,46 +99,83 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
     shows how ovnkube on the DPUs must authenticate, and whether their kubeconfig supports that.
     """
     wanted = wanted or Desired()
-    name = infra.spec.kube_config_file
-    node_name = infra.spec.node_kube_config_file
-    unusable = _check_usable(f"Secret {infra.namespace}/{name}", tenant.credential, infra.now)
-    if unusable is None and node_name and node_name != name:
-        unusable = _check_usable(f"Secret {infra.namespace}/{node_name}", infra.node_credential, infra.now)
-    if unusable is not None:
-        return unusable
-    what = f"The {tenant.credential.what or 'credential'} in Secret {infra.namespace}/{name}"
+    method = wanted.identity.method
+    # What fails now comes before what will fail, and a kubeconfig's own faults before the tenant's responses to it.
+    return (
+        _check_all_usable(infra, tenant)
+        or _check_accepted(infra, tenant)
+        or _check_suited(wanted)
+        or _check_withdrawn(infra, tenant)
+        or _check_permissions(infra, method)
+        or _check_all_expiries(infra, tenant)
+        or _check_denials(tenant, method, infra.now)
+        or _without_problem(infra, tenant)
+    )
+
+
+def _credentials_by_secret(infra: InfraCluster, tenant: TenantCluster) -> dict[str, Credential]:
+    """Return the operator's credential, and then the DPUs' if it is in another Secret."""
+    credentials = {infra.spec.kube_config_file: tenant.credential}
+    credentials.setdefault(infra.spec.dpus_secret, infra.node_credential)
+    return credentials
+
+
+def _check_all_usable(infra: InfraCluster, tenant: TenantCluster) -> Condition | None:
+    for name, credential in _credentials_by_secret(infra, tenant).items():
+        if problem := _check_usable(f"Secret {infra.namespace}/{name}", credential, infra.now):
+            return problem
+    return None
+
+
+def _check_all_expiries(infra: InfraCluster, tenant: TenantCluster) -> Condition | None:
+    for name, credential in _credentials_by_secret(infra, tenant).items():
+        if warning := _check_expiry(infra, name, credential):
+            return warning
+    return None
+
+
+def _check_accepted(infra: InfraCluster, tenant: TenantCluster) -> Condition | None:
     if tenant.link.state is LinkState.REFUSED:
+        what = _describe_own(infra, tenant)
         return _invalid(Reason.UNAUTHORIZED, f"{what} is rejected by the tenant's API server. {_REPLACE}.")
+    of_dpus = infra.dpu_permissions
     # If the operator's own kubeconfig fails too, TenantClusterApiServerUnreachable has the cause.
-    if infra.dpu_permissions.accepted is False or (
-        infra.dpu_permissions.untrusted and tenant.link.state is LinkState.UP
-    ):
-        return _rejected(f"Secret {infra.namespace}/{node_name or name}", infra.dpu_permissions)
+    has_wrong_ca = of_dpus.untrusted and tenant.link.state is LinkState.UP
+    if of_dpus.accepted is False or has_wrong_ca:
+        return _rejected(f"Secret {infra.namespace}/{infra.spec.dpus_secret}", of_dpus)
+    return None
+
+
+def _check_suited(wanted: Desired) -> Condition | None:
     for problem in wanted.problems:
         if problem.reason is Reason.KUBECONFIG_UNSUITED:
             return _invalid(problem.reason, problem.message)
-    denied = _check_withdrawn(infra, tenant) or _check_permissions(infra, wanted.identity.method)
-    if denied is not None:
-        return denied
-    soon = _check_expiry(infra, name, tenant.credential)
-    if soon is None and node_name and node_name != name:
-        soon = _check_expiry(infra, node_name, infra.node_credential)
-    if warning := soon or _check_denials(tenant, wanted.identity.method, infra.now):
-        return warning
-    end = f"expires on {_date(tenant.credential.expires)}" if tenant.credential.expires else "has no known expiry date"
-    if tenant.link.state is LinkState.UP:
-        accepted = f"{what} is accepted by the tenant's API server, and {end}.{_renewal_date(tenant.credential)}"
-        if uses_certificates(infra):
-            accepted += " Each DPU gets a certificate for its own host, and no token."
-        if infra.dpu_permissions.everything:
-            unlimited = (
-                f"{accepted} The DPUs' kubeconfig in Secret {infra.namespace}/{node_name or name} is a cluster "
-                f"administrator's. Prefer one for the account from {TENANT_RBAC}."
-            )
-            return Condition(TYPE, Truth.TRUE, Reason.CLUSTER_ADMINISTRATOR, unlimited)
-        return Condition(TYPE, Truth.TRUE, Reason.VALID, accepted)
-    message = f"{what} {end}. It is not known whether the tenant accepts it. See TenantClusterApiServerUnreachable."
-    return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_VERIFIED, message)
+    return None
+
+
+def _without_problem(infra: InfraCluster, tenant: TenantCluster) -> Condition:
+    """Return the condition if no check has found anything. It is True only if the tenant has responded."""
+    what = _describe_own(infra, tenant)
+    expires = tenant.credential.expires
+    end = f"expires on {_date(expires)}" if expires else "has no known expiry date"
+    if tenant.link.state is not LinkState.UP:
+        message = f"{what} {end}. It is not known whether the tenant accepts it. See TenantClusterApiServerUnreachable."
+        return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_VERIFIED, message)
+
+    message = f"{what} is accepted by the tenant's API server, and {end}.{_renewal_date(tenant.credential)}"
+    if uses_certificates(infra):
+        message += " Each DPU gets a certificate for its own host, and no token."
+    if not infra.dpu_permissions.everything:
+        return Condition(TYPE, Truth.TRUE, Reason.VALID, message)
+    message += (
+        f" The DPUs' kubeconfig in Secret {infra.namespace}/{infra.spec.dpus_secret} is a cluster "
+        f"administrator's. Prefer one for the account from {TENANT_RBAC}."
+    )
+    return Condition(TYPE, Truth.TRUE, Reason.CLUSTER_ADMINISTRATOR, message)
+
+
+def _describe_own(infra: InfraCluster, tenant: TenantCluster) -> str:
+    return f"The {tenant.credential.what or 'credential'} in Secret {infra.namespace}/{infra.spec.kube_config_file}"
 
 
 def dpu_credential_problem(infra: InfraCluster, method: IdentityMethod) -> Condition | None:

@@ -4,7 +4,7 @@ It is a pure function of the current state, so the operator can be restarted at 
 
 | stage | the operator | ends when |
 | --- | --- | --- |
-| SERVING | blocks the DPU's drain | the DPU is about to go down → CORDON, QUEUED or UNKNOWN; without a host → RELEASED |
+| SERVING | blocks the DPU's drain | it is about to go down → CORDON, QUEUED or UNKNOWN; without a host → RELEASED |
 | UNKNOWN | waits | it can read and change the tenant's nodes → the stage that these show |
 | QUEUED | waits | the budget has room → CORDON |
 | CORDON | cordons the host | the cordon is observed → LIST_PODS |

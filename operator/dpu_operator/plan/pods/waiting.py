@@ -1,8 +1,4 @@
-"""Diagnoses each DPU whose ovnkube-node pod is not ready: at which step it waits, and for which component.
-
-The steps were found by running ovnkube in DPU mode. It restarts until its peer on the host has annotated the tenant
-node, so early restarts are not a failure.
-"""
+"""Finds the DPUs whose ovnkube-node pod does not serve its host, and decides which of them stop a rollout."""
 
 import datetime as dt
 from collections.abc import Container, Iterable, Mapping, Sequence
@@ -12,26 +8,15 @@ from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, 
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, parse_time, text_at
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.planned import Problem
-from dpu_operator.model.prose import listed
 from dpu_operator.model.reasons import Reason
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import override_variables
 from dpu_operator.plan.ovnkube import node_certificates
 from dpu_operator.plan.pods import crashes, serving, underlay
-from dpu_operator.plan.pods.diagnosis import ServedHost, describe, diagnose
+from dpu_operator.plan.pods.diagnosis import ServedHost
 from dpu_operator.plan.pods.rollout import is_rolling, is_status_current
-from dpu_operator.plan.pods.symptoms import (
-    DPU_HOST_ADDR,
-    MGMT_PORT,
-    NO_HOST_ADDR,
-    NO_MGMT_PORT,
-    NO_SUBNET,
-    SUBNETS,
-    read,
-    shortened,
-)
-from dpu_operator.plan.reports import report_on
+from dpu_operator.plan.pods.unready_pod import OVNKUBE_CONTAINERS, diagnose_container, diagnose_pod
 from dpu_operator.plan.tenant.topology import Topology
 
 GRACE_PERIOD = dt.timedelta(minutes=10)
@@ -51,14 +36,6 @@ ORDER = (
 _GENERATION = "deprecated.daemonset.template.generation"
 _GENERATION_LABEL = "pod-template-generation"
 HASH_LABEL = "controller-revision-hash"
-_FAILURES = (
-    "CreateContainerConfigError", "CreateContainerError", "RunContainerError", "InvalidImageName",
-    "ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError", "PostStartHookError",
-)  # fmt: skip
-"""The kubelet's reasons for a container that can't start (kubernetes pkg/kubelet/container, pkg/kubelet/images)."""
-_OVNKUBE = ("ovnkube-controller", "ovnkube-node")
-_ENCAP_IPS = "k8s.ovn.org/node-encap-ips"
-_GATEWAY = "k8s.ovn.org/l3-gateway-config"
 _UNREADY_LEASE_LIMIT = 5
 _UPDATED_LEASE_LIMIT = 20
 
@@ -113,64 +90,121 @@ def waits(
     """
     if infra.pods_visibility is not Visibility.PRESENT or daemon_set is None:
         return ()
-    nodes = indexed(infra.nodes)
-    recovering = _recovering_pods(daemon_set, infra.pods, infra.now)
-    tenant_nodes = {name_of(node): node for node in tenant.nodes}
-    current = current_pods(daemon_set, infra.pods)
-    mtu = underlay.running_mtu(infra) or underlay.tenant_mtu(tenant)
-    tried = serving.on_trial(daemon_set, infra.pods, current)
-    notes = serving.notes_of(daemon_set)
-    updated = current if notes is not None and is_rolling(daemon_set) else frozenset()
-    found: list[UnreadyDpu] = []
-    for pod in infra.pods:
-        dpu = text_at(pod, "spec", "nodeName")
-        target = mapped.get(dpu, "")
-        node = nodes.named(dpu)
-        stale = is_stale(pod, node)
-        ready = is_ready(pod) and not stale and not text_at(pod, "metadata", "deletionTimestamp")
-        is_stuck = dpu in stuck and name_of(pod) in updated and serving.is_available(daemon_set, pod, infra.now)
-        if ready and not is_stuck and name_of(pod) not in recovering and name_of(pod) not in tried:
-            continue
-        before = notes is not None and (not target or notes.excuse(dpu, node))
-        down_since = parse_time(text_at(condition(node, "Ready"), "lastTransitionTime")) if stale else None
-        late = (down_since or _since(pod, infra.now)) + GRACE_PERIOD <= infra.now
-        served = ServedHost(
-            target,
-            tenant_nodes.get(target),
-            underlay.report_of(node),
-            override_variables(infra.env_overrides.object, dpu),
-        )
-        finding: Problem | None
-        if ready and is_stuck and not before:
-            what = f"its pod is ready, but does not connect the new pods of its host {target}"
-            finding = Problem(Reason.WAITING_FOR_HOST, what, "See the condition HostPodsConnected")
-            late = True
-        elif ready:
-            finding = _diagnose_recovering(pod, served) if name_of(pod) in recovering else None
-            available = serving.available_at(daemon_set, pod) if name_of(pod) in tried and not before else None
-            if finding is None and available is not None and available <= infra.now:
-                finding = _diagnose_host(pod, served, tenant)
-                late = available + serving.HOST_GRACE_PERIOD <= infra.now
-        else:
-            finding = _diagnose_pod(pod, node, served, topology, mtu=mtu)
-            # The DPU served its host with the new revision, and went down later.
-            before |= notes is not None and finding.reason == Reason.DPU_AWAY and name_of(pod) not in tried
-        if finding is None:
-            continue
-        found.append(
-            UnreadyDpu(
-                dpu or name_of(pod),
-                finding.reason,
-                finding.what + serving.describe_expired_lease(tenant.leases, target),
-                finding.hint,
-                current=name_of(pod) in current,
-                late=late,
-                before=before,
-                host=target,
-                stale=stale,
-            )
-        )
+    examiner = _PodExaminer(infra, tenant, daemon_set, mapped=mapped, topology=topology, stuck=stuck)
+    found = filter(None, map(examiner.examine, infra.pods))
     return tuple(sorted(found, key=lambda wait: (ORDER.index(wait.reason), not wait.late, wait.dpu)))
+
+
+@dataclass(frozen=True, slots=True)
+class _Finding:
+    """A pod's problem. `late` and `before` are as in `UnreadyDpu`."""
+
+    problem: Problem
+    late: bool
+    before: bool
+
+
+class _PodExaminer:
+    """Has the state of the rollout, which is the same for all pods. The arguments are those of `waits`."""
+
+    def __init__(
+        self,
+        infra: InfraCluster,
+        tenant: TenantCluster,
+        daemon_set: Obj,
+        *,
+        mapped: Mapping[str, str],
+        topology: Topology | None,
+        stuck: Container[str],
+    ) -> None:
+        self._infra = infra
+        self._tenant = tenant
+        self._daemon_set = daemon_set
+        self._mapped = mapped
+        self._topology = topology
+        self._stuck = stuck
+        self._nodes = indexed(infra.nodes)
+        self._hosts = {name_of(node): node for node in tenant.nodes}
+        self._mtu = underlay.running_mtu(infra) or underlay.tenant_mtu(tenant)
+        self._notes = serving.notes_of(daemon_set)
+        # Names of pods
+        self._current = current_pods(daemon_set, infra.pods)
+        self._recovering = _recovering_pods(daemon_set, infra.pods, infra.now)
+        self._on_trial = serving.on_trial(daemon_set, infra.pods, self._current)
+
+    def examine(self, pod: Obj) -> UnreadyDpu | None:
+        dpu = text_at(pod, "spec", "nodeName")
+        node = self._nodes.named(dpu)
+        stale = is_stale(pod, node)
+        is_terminating = bool(text_at(pod, "metadata", "deletionTimestamp"))
+        is_running = is_ready(pod) and not (stale or is_terminating)
+        finding = self._examine_ready(pod, dpu, node) if is_running else self._examine_unready(pod, dpu, node)
+        if finding is None:
+            return None
+        host = self._mapped.get(dpu, "")
+        return UnreadyDpu(
+            dpu or name_of(pod),
+            finding.problem.reason,
+            finding.problem.what + serving.describe_expired_lease(self._tenant.leases, host),
+            finding.problem.hint,
+            current=name_of(pod) in self._current,
+            late=finding.late,
+            before=finding.before,
+            host=host,
+            stale=stale,
+        )
+
+    def _examine_unready(self, pod: Obj, dpu: str, node: Obj | None) -> _Finding:
+        problem = diagnose_pod(pod, node, self._served_host(dpu, node), self._topology, mtu=self._mtu)
+        has_passed_trial = self._notes is not None and name_of(pod) not in self._on_trial
+        went_down_later = has_passed_trial and problem.reason == Reason.DPU_AWAY
+        return _Finding(problem, late=self._is_late(pod, node), before=went_down_later or self._is_excused(dpu, node))
+
+    def _examine_ready(self, pod: Obj, dpu: str, node: Obj | None) -> _Finding | None:
+        """Return why a pod's readiness can't be trusted, or None."""
+        if self._is_stuck_after_update(pod, dpu) and not self._is_excused(dpu, node):
+            what = f"its pod is ready, but does not connect the new pods of its host {self._mapped[dpu]}"
+            stuck = Problem(Reason.WAITING_FOR_HOST, what, "See the condition HostPodsConnected")
+            return _Finding(stuck, late=True, before=False)
+        if name_of(pod) in self._recovering and (crash := _diagnose_recovering(pod, self._served_host(dpu, node))):
+            return _Finding(crash, late=self._is_late(pod, node), before=self._is_excused(dpu, node))
+        if name_of(pod) in self._on_trial and not self._is_excused(dpu, node):
+            return self._examine_trial(pod, self._served_host(dpu, node))
+        return None
+
+    def _examine_trial(self, pod: Obj, served: ServedHost) -> _Finding | None:
+        """Check the host of a DPU that has just been updated, once its pod is available."""
+        now = self._infra.now
+        available_at = serving.available_at(self._daemon_set, pod)
+        if available_at is None or now < available_at:
+            return None
+        problem = _diagnose_host(pod, served, self._tenant)
+        if problem is None:
+            return None
+        return _Finding(problem, late=now >= available_at + serving.HOST_GRACE_PERIOD, before=False)
+
+    def _is_stuck_after_update(self, pod: Obj, dpu: str) -> bool:
+        if dpu not in self._stuck or self._notes is None:
+            return False
+        is_updated = is_rolling(self._daemon_set) and name_of(pod) in self._current
+        return is_updated and serving.is_available(self._daemon_set, pod, self._infra.now)
+
+    def _is_excused(self, dpu: str, node: Obj | None) -> bool:
+        """Return whether a DPU served no host before its update either."""
+        if self._notes is None:
+            return False
+        return not self._mapped.get(dpu) or self._notes.excuse(dpu, node)
+
+    def _is_late(self, pod: Obj, node: Obj | None) -> bool:
+        since = _since(pod, self._infra.now)
+        if is_stale(pod, node):  # only the Node shows when the DPU went down
+            since = parse_time(text_at(condition(node, "Ready"), "lastTransitionTime")) or since
+        return self._infra.now >= since + GRACE_PERIOD
+
+    def _served_host(self, dpu: str, node: Obj | None) -> ServedHost:
+        host = self._mapped.get(dpu, "")
+        variables = override_variables(self._infra.env_overrides.object, dpu)
+        return ServedHost(host, self._hosts.get(host), underlay.report_of(node), variables)
 
 
 def is_stale(pod: Obj, node: Obj | None) -> bool:
@@ -183,7 +217,7 @@ def is_ovnkube_starting(pod: Obj, node: Obj) -> bool:
     if node_certificates.describe_wait(node):
         return False  # its container passes the probes during that wait, without running ovnkube
     unready = [each for each in list_at(pod, "status", "containerStatuses") if not dig(each, "ready")]
-    return bool(unready) and all(dig(each, "name") in _OVNKUBE and dig(each, "started") for each in unready)
+    return bool(unready) and all(dig(each, "name") in OVNKUBE_CONTAINERS and dig(each, "started") for each in unready)
 
 
 def next_deadline(daemon_set: Obj | None, pods: Sequence[Obj], now: dt.datetime) -> dt.datetime | None:
@@ -228,7 +262,7 @@ def _restarts_often(pod: Obj) -> bool:
 def _diagnose_recovering(pod: Obj, served: ServedHost) -> Problem | None:
     """Return the last failure of a pod that has just become ready again. `served` describes its DPU and host."""
     for container in list_at(pod, "status", "containerStatuses"):
-        finding = _diagnose_container(pod, {**container, "ready": False}, served)
+        finding = diagnose_container(pod, {**container, "ready": False}, served)
         if finding is not None and finding.reason == Reason.OVN_KUBE_FAILING:
             return Problem(
                 Reason.OVN_KUBE_FAILING,
@@ -304,114 +338,3 @@ def _since(pod: Obj, now: dt.datetime) -> dt.datetime:
     turned = turned or text_at(condition(pod, "Ready"), "lastTransitionTime")
     moments = (turned, text_at(pod, "metadata", "creationTimestamp"))
     return max((time for text in moments if (time := parse_time(text))), default=now)
-
-
-def _diagnose_pod(
-    pod: Obj, node: Obj | None, served: ServedHost, topology: Topology | None, *, mtu: underlay.Mtu | None
-) -> Problem:
-    """Find out why a DPU's pod is not ready, from its status, ovnkube's log, and the DPU and host in `served`."""
-    if node is not None and not is_ready(node):
-        why = text_at(condition(node, "Ready"), "message").rstrip(". ")
-        what = f"its node is not Ready{f' ({shortened(why)})' if why else ''}"
-        return Problem(Reason.DPU_AWAY, what, "Bring the DPU back, or take it out of the pool")
-    scheduled = condition(pod, "PodScheduled")
-    if text_at(scheduled, "status") == "False":
-        what = f"its pod cannot be scheduled ({shortened(text_at(scheduled, 'message'))})"
-        return Problem(Reason.OVN_KUBE_FAILING, what, "See `oc describe pod`")
-    report = served.report
-    if report and (problem := underlay.mtu_problem(report, mtu)):
-        return Problem(Reason.OVN_KUBE_FAILING, *problem)
-    if report and (problem := underlay.api_access_problem(report)):
-        return Problem(Reason.SOME_PODS_NOT_READY, *problem)
-    if served.host and (wait := node_certificates.describe_wait(node)):
-        return wait
-    init = list_at(pod, "status", "initContainerStatuses")
-    main = list_at(pod, "status", "containerStatuses")
-    for container in (*init, *sorted(main, key=lambda c: dig(c, "name") not in _OVNKUBE)):
-        finding = _diagnose_container(pod, container, served)
-        if finding is not None:
-            return finding
-    if init and map_at(init[0], "state", "waiting") and not dig(init[0], "restartCount"):
-        describe = f"oc describe pod -n {quoted(text_at(pod, 'metadata', 'namespace'))} {quoted(name_of(pod))}"
-        return Problem(Reason.SOME_PODS_NOT_READY, "its pod has not been started", f"See its Events: `{describe}`")
-    waiting_in = next((text_at(c, "name") for c in init if dig(c, "state", "terminated", "exitCode") != 0), "")
-    if waiting_in:
-        return _diagnose_init(waiting_in, node, served.host)
-    return _diagnose_annotations(served, topology) or _describe_unready(main, served.tenant_node)
-
-
-def _diagnose_container(pod: Obj, container: Obj, served: ServedHost) -> Problem | None:
-    """Return the problem that the container's status shows, or None. `served` describes its DPU and host."""
-    name = text_at(container, "name")
-    waiting = map_at(container, "state", "waiting")
-    kubelet_reason = text_at(waiting, "reason")
-    if kubelet_reason in _FAILURES:
-        words = shortened(text_at(waiting, "message"))
-        what = f"container {name} can't start ({kubelet_reason}{f': {words}' if words else ''})"
-        return Problem(
-            Reason.OVN_KUBE_FAILING,
-            what,
-            "Correct spec.ovnKubeImage or the pull secret" if "Image" in kubelet_reason else "See `oc describe pod`",
-        )
-    ended = crashes.last_crash(pod, container)
-    if dig(container, "ready") is True or not ended:
-        return None
-    output = read(text_at(ended, "message"))
-    often = crashes.is_loop(pod, container, ended)
-    if output.symptom is not None:
-        return diagnose(output.symptom, output.words, served, often=often)
-    words = f"container {name} exited with code {ended['exitCode']}{f': {output.words}' if output.words else ''}"
-    if often:
-        return Problem(Reason.OVN_KUBE_FAILING, words, f"See `oc logs --previous` of its container {name}")
-    return Problem(Reason.SOME_PODS_NOT_READY, f"{words}, and is restarting", "See `oc describe pod`")
-
-
-def _diagnose_init(name: str, node: Obj | None, target: str) -> Problem:
-    if name == "wait-for-mapping":
-        if target:
-            what = f"its pod is about to learn that it serves {target}, which takes up to a minute"
-            return Problem(Reason.SOME_PODS_NOT_READY, what, "See the log of its container wait-for-mapping")
-        return Problem(Reason.WAITING_FOR_MAPPING, "it has no tenant node", "See the condition NodesMapped")
-    if name == "wait-for-agent":
-        report = report_on(node)
-        if report is None:
-            what = "its dpu-agent has not reported, and ovnkube starts only when that is ready"
-            return Problem(Reason.WAITING_FOR_AGENT, what, "Check that dpu-agent runs on that DPU")
-        if report.can_serve:
-            what = "its dpu-agent reports that the DPU can serve, but the pod has not seen that yet"
-            return Problem(Reason.WAITING_FOR_AGENT, what, "See the log of its container wait-for-agent")
-        output = report.message.rstrip(". ") or "it gives no message"
-        return Problem(
-            Reason.WAITING_FOR_AGENT,
-            f"its dpu-agent is {report.state}: {shortened(output)}",
-            "See `dpu-agent status` on that DPU",
-        )
-    return Problem(Reason.SOME_PODS_NOT_READY, f"its pod is in init container {name}", "See that container's log")
-
-
-def _diagnose_annotations(served: ServedHost, topology: Topology | None) -> Problem | None:
-    """Return a diagnosis for the first annotation that ovnkube needs and the DPU's tenant node lacks, or None."""
-    if served.tenant_node is None:
-        return None
-    needed = [(SUBNETS, NO_SUBNET)]
-    if topology is Topology.INTERCONNECT:  # up to 4.13 the host writes no annotations
-        needed += [(MGMT_PORT, NO_MGMT_PORT), (DPU_HOST_ADDR, NO_HOST_ADDR)]
-    for annotation, symptom in needed:
-        if annotation not in served.annotations:
-            return Problem(symptom.reason, *describe(symptom, served))
-    return None
-
-
-def _describe_unready(containers: list[Obj], tenant_node: Obj | None) -> Problem:
-    names = [text_at(c, "name") for c in containers if dig(c, "ready") is not True]
-    which = listed(names) or "its pod"
-    what = f"{which} {'are' if len(names) > 1 else 'is'} not ready yet"
-    annotations = map_at(tenant_node, "metadata", "annotations")
-    remedy = "See `oc describe pod` and the containers' logs"
-    if tenant_node is not None and any(name in _OVNKUBE for name in names):
-        remedy += ". ovnkube starts only when its host is on and has virtual functions"
-        if _ENCAP_IPS not in annotations:
-            what += ", and ovnkube has not published its tunnel address yet"
-        elif _GATEWAY not in annotations:
-            what += ", and ovnkube has not set up its gateway yet"
-    return Problem(Reason.SOME_PODS_NOT_READY, what, remedy)

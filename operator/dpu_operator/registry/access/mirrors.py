@@ -126,23 +126,35 @@ def build_mirrors(
 
 def _merge_orders(source: str, lists: Iterable[tuple[str, ...]]) -> tuple[str, ...]:
     """Merge the lists and keep the order of each: (b, c) and (a, b) give (a, b, c). Names break ties and cycles."""
-    after: dict[str, set[str]] = defaultdict(set)
+    pairs: set[tuple[str, str]] = set()
     for mirrors in lists:
         chain = mirrors if source in mirrors else (*mirrors, source)
-        for first, second in pairwise(chain):
-            after[first].add(second)
-    waiting = sorted({*after, *(name for names in after.values() for name in names)})
-    before = {name: {first for first, names in after.items() if name in names} for name in waiting}
-    free = deque(name for name in waiting if not before[name])
-    found: list[str] = []
-    while len(found) < len(waiting):
-        name = free.popleft() if free else next(name for name in waiting if name not in found)
-        found.append(name)
-        for following in sorted(after[name]):
-            before[following].discard(name)
-            if not before[following] and following not in found and following not in free:
-                free.append(following)
-    return tuple(found[:-1] if found and found[-1] == source else found)
+        pairs.update(pairwise(chain))
+    merged = _sort_topologically(pairs)
+    if merged[-1:] == [source]:  # that is its place by default
+        merged.pop()
+    return tuple(merged)
+
+
+def _sort_topologically(pairs: set[tuple[str, str]]) -> list[str]:
+    """Return the names, with the first of each pair before the second. Unlike `graphlib`, this accepts cycles."""
+    successors: dict[str, set[str]] = defaultdict(set)
+    predecessors: dict[str, set[str]] = defaultdict(set)
+    for first, second in pairs:
+        successors[first].add(second)
+        predecessors[second].add(first)
+
+    remaining = {*successors, *predecessors}
+    ready = deque(sorted(remaining - predecessors.keys()))
+    ordered = []
+    while remaining:
+        name = ready.popleft() if ready else min(remaining)  # in a cycle, none is ready
+        remaining.remove(name)
+        ordered.append(name)
+        for successor in sorted(successors[name] & remaining):
+            if predecessors[successor].isdisjoint(remaining):
+                ready.append(successor)
+    return ordered
 
 
 def _entries(sets: Iterable[Obj]) -> Iterator[tuple[Obj, str]]:

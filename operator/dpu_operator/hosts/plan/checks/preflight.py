@@ -14,7 +14,7 @@ from dpu_operator.hosts.plan.host_state import HostState, ServingDpu
 from dpu_operator.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
 from dpu_operator.model.checks import CheckLine, CheckResult
 from dpu_operator.model.fields import full_name
-from dpu_operator.model.kinds import SRIOV_NODE_STATE
+from dpu_operator.model.kinds import SRIOV_NODE_STATE, Obj
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
@@ -150,27 +150,44 @@ def _unmanaged_pods(host: HostState) -> Iterator[Finding]:
 
 def _daemon_sets(host: HostState) -> Iterator[Finding]:
     pods = workloads.daemon_set_pods(host)
+    has_policies = virtual_functions.has_policies(detect(host.side.tenant).minor)
     intolerant = [pod for pod in pods if not workloads.tolerates_taint(pod)]
     missed = [pod for pod in intolerant if not full_name(pod).startswith(_NOT_NEEDED_ON_HOSTS)]
-    if names := workloads.list_daemon_sets(pod for pod in missed if is_part_of_openshift(full_name(pod))):
-        yield warning(
-            f"The taint will keep {names} off {host.name}. Only the settings of their operators can add a toleration."
-        )
-    kept_off = [pod for pod in missed if not is_part_of_openshift(full_name(pod))]
-    allow = f"{hosts_command('workload NAMESPACE/daemonset/NAME')} adds the toleration."
-    has_policies = virtual_functions.has_policies(detect(host.side.tenant).minor)
-    if names := workloads.list_daemon_sets(pod for pod in kept_off if not workloads.has_pod_network(pod)):
-        yield warning(f"The taint will keep {names} off {host.name} once their running pods are replaced. {allow}")
-    if names := workloads.list_daemon_sets(filter(workloads.has_pod_network, kept_off)):
-        remedy = allow if has_policies else "Before 4.23 and 5.0, a DaemonSet with a pod network can't run on hosts."
-        yield warning(f"The pods of {names} are evicted, and the taint will keep them off {host.name}. {remedy}")
-    tolerating = (pod for pod in pods if workloads.has_pod_network(pod) and workloads.tolerates_taint(pod))
-    names = workloads.list_daemon_sets(pod for pod in tolerating if not workloads.requests_function(pod))
-    if names and not has_policies:
+    yield from _daemon_sets_kept_off(host, missed, has_policies=has_policies)
+    if has_policies:
+        return  # they give each of the remaining pods a virtual function
+    staying = [pod for pod in pods if workloads.tolerates_taint(pod) and workloads.has_pod_network(pod)]
+    without_function = [pod for pod in staying if not workloads.requests_function(pod)]
+    if names := workloads.list_daemon_sets(without_function):
         yield warning(
             f"The pods of {names} tolerate the taint and will get no network on {host.name}. Keep them off hosts with "
             "a node affinity."
         )
+
+
+def _daemon_sets_kept_off(host: HostState, pods: list[Obj], *, has_policies: bool) -> Iterator[Finding]:
+    """Yield one warning for each remedy that these pods need."""
+    of_openshift = []
+    with_pod_network = []
+    with_host_network = []
+    for pod in pods:
+        if is_part_of_openshift(full_name(pod)):
+            of_openshift.append(pod)
+        elif workloads.has_pod_network(pod):
+            with_pod_network.append(pod)
+        else:
+            with_host_network.append(pod)
+
+    if names := workloads.list_daemon_sets(of_openshift):
+        yield warning(
+            f"The taint will keep {names} off {host.name}. Only the settings of their operators can add a toleration."
+        )
+    allow = f"{hosts_command('workload NAMESPACE/daemonset/NAME')} adds the toleration."
+    if names := workloads.list_daemon_sets(with_host_network):
+        yield warning(f"The taint will keep {names} off {host.name} once their running pods are replaced. {allow}")
+    if names := workloads.list_daemon_sets(with_pod_network):
+        remedy = allow if has_policies else "Before 4.23 and 5.0, a DaemonSet with a pod network can't run on hosts."
+        yield warning(f"The pods of {names} are evicted, and the taint will keep them off {host.name}. {remedy}")
 
 
 def _is_dpu(host: HostState) -> Iterator[Finding]:
