@@ -1,6 +1,6 @@
 """The current state of the bridge: its uplink, the matching host PF representor, and where that is attached."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from dpu_agent.model.observation import (
@@ -100,31 +100,51 @@ class BridgeState(NamedTuple):
 
 
 def bridge_state(observation: Observation, name: str) -> BridgeState:
-    """Analyze the named bridge."""
-    bridge = next((one for one in (observation.ovs.bridges if observation.ovs else ()) if one.name == name), None)
-    if observation.ovs is None or bridge is None:
+    """Follow the named bridge to its uplink, the host's PF and its representor. Stop where there is not exactly one."""
+    ovs = observation.ovs
+    if ovs is None:
         return BridgeState(None)
-    cards = uplink_names(observation)
-    on_bridge = [one.name for port in bridge.ports for one in port.interfaces if _is_netdev(one)]
-    uplinks = tuple(
-        _uplink(observation, one, ports, cards)
-        for one in dict.fromkeys(on_bridge)
-        if (ports := ports_below(observation, one, cards))
-    )
+    bridge = next((one for one in ovs.bridges if one.name == name), None)
+    if bridge is None:
+        return BridgeState(None)
+
+    netdevs = [one.name for port in bridge.ports for one in port.interfaces if _is_netdev(one)]
+    uplinks = tuple(_find_uplinks(observation, netdevs))
     if len(uplinks) != 1:
-        known = {*cards, *(one.netdev.name for one in representors(observation))}
-        return BridgeState(bridge, uplinks, foreign_netdevs=tuple(one for one in on_bridge if one not in known))
+        return BridgeState(bridge, uplinks, foreign_netdevs=_foreign_netdevs(observation, netdevs))
+    (uplink,) = uplinks
+
     # If the first function has left the PCI bus, the second one's PF is no substitute: the host does not use it.
-    lacks_first = uplinks[0].bond and port_number(observation, functions(observation)[0])
-    hosts = () if lacks_first else host_pfs(observation, uplinks[0].functions[0])
+    lacks_first = uplink.bond and port_number(observation, functions(observation)[0])
+    hosts = () if lacks_first else host_pfs(observation, uplink.functions[0])
     if len(hosts) != 1:
         return BridgeState(bridge, uplinks, hosts)
+    (host,) = hosts
+
     hosted = representors(observation)
-    representor = next((one for one in hosted if one.port == hosts[0]), None)
-    place = _locate(observation.ovs, representor.netdev.name) if representor else None
-    others = {one.netdev.name for one in hosted if one.port.flavour is Flavour.PCI_PF and one.port != hosts[0]}
-    foreign = {one.name for port in bridge.ports if not is_ours(port) for one in port.interfaces}
-    return BridgeState(bridge, uplinks, hosts, representor, place, other_hosts=tuple(sorted(others & foreign)))
+    representor = next((one for one in hosted if one.port == host), None)
+    place = _locate(ovs, representor.netdev.name) if representor else None
+    other_pfs = {one.netdev.name for one in hosted if one.port.flavour is Flavour.PCI_PF and one.port != host}
+    other_hosts = sorted(other_pfs & _interfaces_of_others(bridge))
+    return BridgeState(bridge, uplinks, hosts, representor, place, other_hosts=tuple(other_hosts))
+
+
+def _find_uplinks(observation: Observation, netdevs: Iterable[str]) -> Iterator[Uplink]:
+    cards = uplink_names(observation)
+    for name in dict.fromkeys(netdevs):
+        if ports := ports_below(observation, name, cards):
+            yield _uplink(observation, name, ports, cards)
+
+
+def _foreign_netdevs(observation: Observation, netdevs: Iterable[str]) -> tuple[str, ...]:
+    of_card = {one.netdev.name for one in representors(observation)}
+    of_card.update(uplink_names(observation))
+    return tuple(name for name in netdevs if name not in of_card)
+
+
+def _interfaces_of_others(bridge: Bridge) -> set[str]:
+    """Return the interfaces of the ports that the agent has not added."""
+    return {one.name for port in bridge.ports if not is_ours(port) for one in port.interfaces}
 
 
 def _uplink(observation: Observation, name: str, ports: tuple[str, ...], cards: Mapping[str, PciFunction]) -> Uplink:

@@ -131,25 +131,48 @@ def _firmware(tenant: TenantStatus, record: Health) -> list[str]:
 
 
 def _conclusion(tenant: TenantStatus, record: Health) -> list[str]:
+    """Return what the facts mean, and what to do."""
     place = record.fact(Subject.ROLLOUT)
-    held = [place.message, *filter(None, [place.remedy])] if place and rollout.is_held(place) else []
     if record.awaits_hand_over and record.cause and is_good(tenant, record):
-        if place and (held or place.reason == Reason.NOT_SELECTED):
-            return held or [f"{record.host} keeps its own network. {place.message}", place.remedy]
-        waits = f"Nothing is broken. {record.dpu} waits for the hand-over of {record.host}."
-        return [waits, *filter(None, [record.cause.remedy])]
-    if causes := tenant.causes(record):
-        lines = []
-        for cause in causes:
-            label = "In progress" if is_transition(cause) else "First cause" if cause is causes[0] else "Another cause"
-            remedy = cause.remedy if isinstance(cause, Fact) else ""
-            lines += ["", f"{label}: {cause.message}", *filter(None, [_advice(cause.state, cause.reason, remedy)])]
-        if place and held and all(cause.reason != place.reason for cause in causes):
-            lines += ["", *held]
-        return lines[1:]
+        return _before_hand_over(record, place, remedy=record.cause.remedy)
+    if lines := _describe_causes(tenant, record, place):
+        return lines
     if tenant.troubles:
         return [f"This DPU has no problem of its own. {tenant.name} reports: {tenant.troubles[0].message}"]
-    return ["The host's network is not affected by the warning." if record.warning else "Nothing is broken."]
+    if record.warning:
+        return ["The host's network is not affected by the warning."]
+    return ["Nothing is broken."]
+
+
+def _before_hand_over(record: Health, place: Fact | None, *, remedy: str) -> list[str]:
+    """Explain why a healthy DPU does not serve its host yet. `place` is the host's place in the rollout."""
+    if place and rollout.is_held(place):
+        return _paragraph(place.message, place.remedy)
+    if place and place.reason == Reason.NOT_SELECTED:
+        return [f"{record.host} keeps its own network. {place.message}", place.remedy]
+    return _paragraph(f"Nothing is broken. {record.dpu} waits for the hand-over of {record.host}.", remedy)
+
+
+def _describe_causes(tenant: TenantStatus, record: Health, place: Fact | None) -> list[str]:
+    """Return a paragraph for each cause, and one more if something else holds the host's hand-over back."""
+    causes = tenant.causes(record)
+    if not causes:
+        return []
+    lines = []
+    for cause in causes:
+        rank = "First cause" if cause is causes[0] else "Another cause"
+        label = "In progress" if is_transition(cause) else rank
+        remedy = cause.remedy if isinstance(cause, Fact) else ""
+        advice = _advice(cause.state, cause.reason, remedy)
+        lines += ["", *_paragraph(f"{label}: {cause.message}", advice)]
+    shown = {cause.reason for cause in causes}
+    if place and rollout.is_held(place) and place.reason not in shown:
+        lines += ["", *_paragraph(place.message, place.remedy)]
+    return lines[1:]  # without the empty line before the first
+
+
+def _paragraph(message: str, remedy: str) -> list[str]:
+    return [message, remedy] if remedy else [message]
 
 
 def _mark(fact: Fact, marks: Mapping[State, str]) -> str:

@@ -5,7 +5,7 @@ forge the first and the last. So a DPU with certificates is bound to its first h
 """
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -129,16 +129,16 @@ def map_nodes(
     claims = _claims(dpus, env_overrides, findings, current, _BindingCheck(bindings, current, env_overrides))
     problems = {dpu: claim for dpu, claim in claims.items() if isinstance(claim, Problem)}
     named = {dpu: claim for dpu, claim in claims.items() if isinstance(claim, MappedNode)}
-    host_label = dpu_host_label(tenant)
-    unknown = _unknown(tenant.nodes_visibility) or _unusable_label(host_label)
+
+    # While the tenant's nodes are unknown, claims are not compared with them: an outage must take no DPU's host away.
+    unknown = _unknown(tenant.nodes_visibility) or _unusable_label(dpu_host_label(tenant))
     if not unknown:
-        nodes = {name_of(node): node for node in tenant.nodes}
-        hand_over = HandOver(tenant, by_operator=by_operator)
-        for dpu, claim in named.items():
-            if wrong := _wrong_node(dpu, claim, nodes, host_label, hand_over):
-                problems[dpu] = wrong
+        problems.update(_wrong_nodes(named, tenant, by_operator=by_operator))
+
+    # Duplicates come last, so that a claim that is rejected anyway does not compete with a valid one.
     valid = {dpu: claim for dpu, claim in named.items() if dpu not in problems}
     problems |= _duplicate_claims(valid, current)
+
     problems = {dpu: _with_proposal(dpu, problems[dpu], named, findings) for dpu in sorted(problems)}
     entries = {dpu: claim for dpu, claim in valid.items() if dpu not in problems}
     assignments = {dpu: _assign(dpu, claim, current.get(dpu), containers) for dpu, claim in entries.items()}
@@ -308,6 +308,17 @@ def _unusable_label(host_label: Obj) -> str:
         f"hosts: its label must have at most {LABEL_VALUE_LIMIT} values, and key and values must be strings of at most "
         f"{LABEL_LIMIT} characters. Correct the tenant's ConfigMap openshift-network-operator/hardware-offload-config."
     )
+
+
+def _wrong_nodes(
+    claims: Mapping[str, MappedNode], tenant: TenantCluster, *, by_operator: bool
+) -> Iterator[tuple[str, Problem]]:
+    nodes = {name_of(node): node for node in tenant.nodes}
+    host_label = dpu_host_label(tenant)
+    hand_over = HandOver(tenant, by_operator=by_operator)
+    for dpu, claim in claims.items():
+        if problem := _wrong_node(dpu, claim, nodes, host_label, hand_over):
+            yield dpu, problem
 
 
 def _wrong_node(
