@@ -12,8 +12,11 @@ from tools.lab.lab import DPUS, POOL
 OFFLOAD_CONFIG = ("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator")
 DPU_LABELS = ("network.operator.openshift.io/dpu", "node-role.kubernetes.io/dpu-worker")
 ADD_TENANT = "dpu-operator add-tenant -f tenant-1.yaml --tenant-kubeconfig tenant-admin.kubeconfig"
-OF_0_3_0 = ("## Wait for the DPUs", "## From 0.3.0", "## Before you roll back", "## After the rollback")
-"""The sections that `test_last_release.py` follows."""
+WITH_EARLIER_RELEASE = (
+    *("## Wait for the DPUs", "## From 0.4.0", "## From 0.3.0"),
+    *("## Before you roll back", "## After the rollback", "## To 0.3.0"),
+)
+"""The sections that `test_last_release.py` and `test_release_0_3_0.py` follow."""
 
 
 @pytest.fixture
@@ -36,7 +39,7 @@ def reader(site, stage, tmp_path):
     (tmp_path / "tenant-admin.kubeconfig").write_text(stage.lab.tenant.admin_kubeconfig.read_text())
     shell = Shell(site.helm, tmp_path)
     shell.record_push()
-    return Reader(shell, elsewhere=("### By OLM", *OF_0_3_0))
+    return Reader(shell, elsewhere=("### By OLM", *WITH_EARLIER_RELEASE))
 
 
 def pods_on(stage, host):

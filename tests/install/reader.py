@@ -11,7 +11,7 @@ PAGES = (
     *("install.md", "sign-images.md", "disconnected.md", "monitoring.md", "avoid-reboots.md"),
     *("add-tenant.md", "tenant-accounts.md", "tokens.md", "hosts.md", "workloads.md"),
     *("operations.md", "reboot-dpus.md", "support.md", "troubleshooting.md"),
-    *("upgrade.md", "upgrade-tenant.md", "upgrade-older.md", "rollback.md", "remove.md"),
+    *("upgrade.md", "upgrade-tenant.md", "upgrade-older.md", "rollback.md", "rollback-older.md", "remove.md"),
 )
 
 
@@ -54,8 +54,11 @@ class Reader:
         """Add the fields in the block that contains `fragment` to the spec in the resource's file."""
         file = self.shell.folder / "tenant-1.yaml"
         resource = yaml.safe_load(file.read_text())
-        for name, fields in yaml.safe_load(self._block(fragment)[1])["spec"].items():
-            resource["spec"].setdefault(name, {}).update(fields)
+        for name, value in yaml.safe_load(self._block(fragment)[1])["spec"].items():
+            if isinstance(value, dict):
+                resource["spec"].setdefault(name, {}).update(value)
+            else:
+                resource["spec"][name] = value
         file.write_text(yaml.safe_dump(resource))
 
     def skip_block(self, fragment, why):

@@ -1,22 +1,23 @@
-"""Follow upgrade.md and rollback.md from release 0.3.0, with a workload on hosts that its `spec.hosts` serves.
+"""Follow upgrade.md and rollback.md from release 0.4.0, with a workload on hosts that its `spec.hosts` serves."""
 
-The lab is that of `test_releases.py`. Both operators are real; machines, agents and pods are simulated.
-"""
-
-from contextlib import contextmanager
+import json
 
 import pytest
-import yaml
 
-from tests.cluster.host_drains import SHOP, cordoned
-from tests.install.earlier_releases import Release
-from tests.install.helm import RELEASE
-from tests.install.manual_fixtures import ADD_TENANT, OFFLOAD_CONFIG, pods_on, reader
+from tests.install.manual_fixtures import reader
 from tests.install.reader import Reader
-from tests.install.upgrade_fixtures import ADMIN, agents, install, site, stage, wait_until_served
-from tools.lab.cluster.client import name_of
-from tools.lab.hosts import sriov_operator
-from tools.lab.kubelets.simulated_nodes import SIMULATED_AGENT
+from tests.install.served_release import (
+    dpus_have_token,
+    drained_reboots,
+    finish_rollback,
+    finish_upgrade,
+    hand_overs,
+    roll_back,
+    serve_with,
+    take_back_and_hand_over,
+    upgrade,
+)
+from tests.install.upgrade_fixtures import agents, site, stage
 from tools.lab.lab import DPUS
 from tools.lab.tenant.credentials import HOSTS
 
@@ -24,156 +25,31 @@ __all__ = ["agents", "reader", "site", "stage"]
 
 pytestmark = pytest.mark.long
 
-TENANT = f"kubectl --kubeconfig {ADMIN}"
-OTHER_SECTIONS = ("### By OLM", "## To a version before 0.3.0", "## To a build before 59f2e87")
-REPLICAS = 15
-"""Two hosts have only 14 virtual functions for pods, so each of the three gets a pod."""
+BINDINGS = "_bindings.json"
 
 
 @pytest.mark.timeout(1800)
 def test_hosts_stay_served_through_upgrade_and_rollback(site, stage, reader, agents):
-    earlier = serve_with_0_3_0(site, stage, reader)
-    pages = Reader(reader.shell, pages=("upgrade.md", "rollback.md"), elsewhere=OTHER_SECTIONS)
+    earlier = serve_with("0.4.0", site, stage, reader)
+    pages = Reader(reader.shell, pages=("upgrade.md", "rollback.md"), elsewhere=("### By OLM",))
+    variables = node_variables(stage)
+    assert BINDINGS not in variables
+    assert not dpus_have_token(stage)
+
+    upgrade(stage, pages, agents)
+    assert json.loads(node_variables(stage)[BINDINGS]) == dict(zip(DPUS, HOSTS, strict=True))
+    finish_upgrade(stage, pages, agents)
+
     hosts = hand_overs(stage)
-    assert dpus_have_token(stage)
-
     with drained_reboots(stage, pages, agents):
-        pages.run_block("helm upgrade")
-    assert pages.run_block("agent-version").count(SIMULATED_AGENT) == len(DPUS)
-    pages.run_block("dpu-operator status")
-
+        roll_back(pages)
     assert hand_overs(stage) == hosts
-
-    with host_reboots(stage, pages):
-        for step in ("get sriovoperatorconfig", "hosts manifests", "--server-side"):
-            pages.run_block(step)
-    hosts = hand_overs(stage)
-
-    with undisturbed(stage, pages, agents):
-        pages.run_block("--dpu-credential certificate")
-        pages.add_fields("taintHosts: Enabled")
-        pages.run_block(ADD_TENANT)
-        pages.run_block("condition=HostTaintsApplied")
-        stage.wait(lambda: not dpus_have_token(stage), "the DPUs to lose the token", timeout=120)
-    stage.wait_condition("HostsRolledOut", "True")
-    assert hand_overs(stage) == hosts
-
-    with drained_reboots(stage, pages, agents):
-        pages.run_block('"paused":true')
-        assert "InProgress" not in pages.run_block("hosts list")
-        assert pages.run_block('@.type=="HostTaintsApplied"')
-        pages.run_block('"taintHosts":null')
-        stage.wait(lambda: not pages.run_block('@.type=="HostTaintsApplied"'), "the condition to be removed")
-        pages.run_block("helm rollback")
-    (pod,) = stage.lab.infra.admin.list("v1/Pod", RELEASE)
-    assert pod["spec"]["containers"][0]["image"] == Release.operator
-    pages.run_block("dpu-operator status", dpu_operator=earlier)
-
-    with undisturbed(stage, pages, agents):
-        pages.run_block('"paused":null')
-        wait_for_rollout(pages.shell)
-    assert hand_overs(stage) == hosts
-    assert dpus_have_token(stage)
+    assert node_variables(stage) == variables
+    assert not dpus_have_token(stage)
+    finish_rollback(stage, pages, agents, earlier)
     assert pages.left == []
-
-    # With its own MachineConfig, 0.3.0 can still move hosts under the newer manifests.
-    with host_reboots(stage, pages):
-        pages.shell.run(f"{earlier} hosts prepare --tenant-kubeconfig {ADMIN} --yes")
-    pages.shell.run(f"{TENANT} scale deployment web -n {SHOP} --replicas=3")
-    for take_back, state in ((HOSTS[0], "TakenBack"), ("", "HandedOver")):
-        patch = f"spec: {{hosts: {{takeBack: [{take_back}]}}}}"
-        pages.shell.run(f"kubectl patch okc cluster -n tenant-1 --type=merge -p '{patch}'")
-        stage.wait(lambda state=state: hand_overs(stage)[HOSTS[0]][0] == state, state, timeout=120)
+    take_back_and_hand_over(stage, pages.shell)
 
 
-def serve_with_0_3_0(site, stage, reader):
-    """Follow the manual of 0.3.0, and return that release's command."""
-    shell, tenant = reader.shell, stage.lab.tenant.admin
-    stage.lab.start_hosts()
-    tenant.delete(*OFFLOAD_CONFIG)  # the lab's names its own resource
-    tenant.apply(sriov_operator.settings())
-    earlier, file = install("0.3.0", site, reader).command, shell.folder / "tenant-1.yaml"
-    reader.add_fields("drainHosts: Enabled")
-    reader.run_block(ADD_TENANT, dpu_operator=earlier)
-    for kind in ("MachineConfigApplied", "HostsConfigured"):
-        stage.wait_condition(kind, "True", timeout=180)
-
-    resource = yaml.safe_load(file.read_text())
-    # The lab's pods can't send traffic.
-    resource["spec"]["hosts"] = {"names": list(HOSTS), "maxUnavailable": 2, "verification": "Disabled"}
-    file.write_text(yaml.safe_dump(resource))
-    shell.run(f"{earlier} hosts manifests -f tenant-1.yaml | {TENANT} apply --server-side -f -")
-    shell.run("kubectl apply -f tenant-1.yaml")
-    wait_for_rollout(shell)
-    shell.run(f"{TENANT} create deployment web -n {SHOP} --replicas=0 --image=registry.example.com/web")
-    shell.run(f"{earlier} hosts workload {SHOP}/deployment/web --tenant-kubeconfig {ADMIN} --yes")
-    shell.run(f"{TENANT} scale deployment web -n {SHOP} --replicas={REPLICAS}")
-    wait_until_loaded(stage, reader)
-    return earlier
-
-
-def wait_for_rollout(shell):
-    shell.run("kubectl wait okc/cluster -n tenant-1 --for=condition=HostsRolledOut --timeout=4m")
-
-
-def wait_until_loaded(stage, reader):
-    """Wait until every host is served, schedulable, and runs a part of the workload."""
-    stage.wait(lambda: not any(cordoned(stage, host) for host in HOSTS), "the hosts to be uncordoned", timeout=120)
-    wait_until_served(stage, reader)
-    reader.shell.run(f"{TENANT} rollout status deployment web -n {SHOP} --timeout=2m")
-    assert all(pods_on(stage, host) for host in HOSTS)
-
-
-@contextmanager
-def drained_reboots(stage, reader, agents):
-    """The block must make each DPU reboot once, and only while its host is empty."""
-    agents.reboots.clear()
-    yield
-    stage.wait(lambda: len(agents.reboots) >= len(DPUS), "every DPU to reboot", timeout=240)
-    wait_until_loaded(stage, reader)
-    assert sorted(agents.reboots) == [(dpu, []) for dpu in DPUS]
-
-
-@contextmanager
-def host_reboots(stage, reader):
-    """The block must make each host reboot for another MachineConfig, and stay handed over."""
-
-    def boots():
-        return {boot for _, boot, _ in hand_overs(stage).values()}
-
-    before = boots()
-    yield
-    stage.wait(lambda: boots().isdisjoint(before), "every host to reboot", timeout=240)
-    wait_until_loaded(stage, reader)
-    assert {state for state, _, _ in hand_overs(stage).values()} == {"HandedOver"}
-
-
-@contextmanager
-def undisturbed(stage, reader, agents):
-    """The block must reboot no DPU, and replace no pod of the workload or of the DPUs' ovnkube."""
-
-    def pods():
-        ovnkube = stage.lab.infra.admin.list("v1/Pod", "tenant-1", labels="app=ovnkube-node")
-        return {name_of(pod) for pod in (*ovnkube, *stage.lab.tenant.admin.list("v1/Pod", SHOP))}
-
-    before = pods(), list(agents.reboots)
-    yield
-    wait_until_loaded(stage, reader)
-    assert (pods(), agents.reboots) == before
-
-
-def hand_overs(stage):
-    """Return each host's state, boot ID and taints. A take-back or a second hand-over would change them."""
-    return {
-        name_of(node): (
-            node["metadata"]["annotations"]["dpu.openshift.io/host-state"],
-            node["status"]["nodeInfo"]["bootID"],
-            node["spec"].get("taints"),
-        )
-        for node in stage.lab.tenant.admin.list("v1/Node")
-        if name_of(node) in HOSTS
-    }
-
-
-def dpus_have_token(stage):
-    return "token" in stage.lab.infra.admin.get("v1/Secret", "ovnkube-node-bootstrap", "tenant-1")["data"]
+def node_variables(stage):
+    return stage.lab.infra.admin.get("v1/ConfigMap", "ovnkube-node-env", "tenant-1")["data"]

@@ -1,4 +1,4 @@
-"""Follow upgrade-older.md, rollback.md, replace-card.md and remove.md, starting from earlier releases.
+"""Follow upgrade-older.md, rollback-older.md, replace-card.md and remove.md, starting from earlier releases.
 
 The lab is that of `test_docs.py`, but each test has its own, and the DPUs' agents report by themselves.
 """
