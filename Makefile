@@ -50,7 +50,8 @@ reference: setup ## generate the manual's reference sections from the CRD, the c
 docs: setup ## build the manual as a site in dist/site; a broken link fails the build
 	@rm -rf dist/site
 	@$(PY) -m sphinx --quiet --fail-on-warning --fresh-env --conf-dir tools/manual/site --doctree-dir dist/doctrees . dist/site
-	@echo "Open dist/site/index.html in a browser."
+	@echo "Open dist/site/index.html in a browser. For excerpts in the search results, serve it instead:"
+	@echo "  $(PY) -m http.server --bind 127.0.0.1 --directory dist/site"
 
 lint: setup ## run the linters, the type checker and the import contracts
 	@.venv/bin/ruff check --quiet $(SOURCES) tests && .venv/bin/ruff format --quiet --check $(SOURCES) tests

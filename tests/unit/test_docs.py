@@ -30,7 +30,7 @@ from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.node_report import NodeReport, State
 from tests import libyaml as yaml
 from tests.install import reader
-from tests.unit.docpages import ROOT, anchors, blocks, code_spans, page, rows, section, without
+from tests.unit.docpages import ROOT, anchors, blocks, code_spans, page, prose, rows, section, without
 from tests.unit.operator.plan.plan_inputs import infra_with
 from tools.lab import cli as lab_cli
 
@@ -88,6 +88,12 @@ def test_pages_that_messages_name_exist():
     for address in {*RELEASED_ADDRESSES, *current}:
         name, _, anchor = address.partition("#")
         assert anchor in {"", *anchors(ROOT / "docs" / name)}, address
+
+
+def test_only_the_pages_for_upgrade_and_rollback_name_earlier_releases():
+    earlier = re.compile(r"(?<![\w.])0\.\d+\.0(?![\w/]|\.\d)")
+    found = {path.name for path in DOCS if earlier.search(prose(path.read_text()))}
+    assert found == {"index.md", "upgrade.md", "upgrade-older.md", "rollback.md", "rollback-older.md"}
 
 
 def test_sizing_table_repeats_the_measured_figures():

@@ -26,6 +26,9 @@ def _blocks(path: str, schema: Schema) -> Iterator[str]:
         (f"`{name}`", _facts(each, required=name in required), _summary(f"{path}.{name}", each))
         for name, each in fields.items()
     ]
+    terms = [name for name in fields if not name.islower()]  # the others are ordinary words
+    if terms and path.startswith("spec"):
+        yield f"<!-- search: {' '.join(terms)} -->"
     yield table(("Field", "Type", "Description"), rows)
     for name, each in fields.items():
         if "properties" in _element(each):

@@ -4,19 +4,20 @@ from collections.abc import Iterator
 
 from dpu_operator.plan.features.table import FEATURES, Feature
 from dpu_operator.plan.tenant.topology import Minor
-from tools.manual.markdown import table
+from tools.manual.markdown import from_plain, list_item, paragraph
 
 
 def render() -> str:
-    header = ("Feature", "Detected by", "Releases", "Verdict", "Effect and remedy", "Source")
-    return table(header, (row for feature in FEATURES for row in _rows(feature)))
+    return "\n\n".join(block for feature in FEATURES for block in _blocks(feature))
 
 
-def _rows(feature: Feature) -> Iterator[tuple[str, ...]]:
+def _blocks(feature: Feature) -> Iterator[str]:
+    yield f"### {feature.title}"
+    yield paragraph(f"Detected by: {feature.detected_by}.")
     ends = [*(each.since for each in feature.support[1:]), None]
-    for number, (support, end) in enumerate(zip(feature.support, ends, strict=True)):
-        first = ("", "") if number else (feature.title, feature.detected_by)
-        yield (*first, _releases(support.since, end), support.verdict, support.text, support.source)
+    for support, end in zip(feature.support, ends, strict=True):
+        verdict = f"**{_releases(support.since, end).capitalize()}: {support.verdict}.**"
+        yield list_item(f"{verdict} {from_plain(support.text)} *Source: {support.source}.*")
 
 
 def _releases(since: Minor, end: Minor | None) -> str:

@@ -12,8 +12,12 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join("| " + " | ".join(cell.replace("|", r"\|") for cell in line) + " |" for line in lines)
 
 
-def paragraph(text: str) -> str:
-    return textwrap.fill(" ".join(text.split()), 120, break_long_words=False, break_on_hyphens=False)
+def paragraph(text: str, width: int = 120) -> str:
+    return textwrap.fill(" ".join(text.split()), width, break_long_words=False, break_on_hyphens=False)
+
+
+def list_item(text: str) -> str:
+    return "- " + paragraph(text, width=118).replace("\n", "\n  ")
 
 
 def from_plain(text: str) -> str:

@@ -4,7 +4,13 @@ from dpu_shared import __version__
 
 project = html_title = "DPU Network Operator"
 release = __version__
-extensions = ["myst_parser", "sphinx_copybutton", "tools.manual.navigation"]
+extensions = [
+    "myst_parser",
+    "sphinx_copybutton",
+    "tools.manual.navigation",
+    "tools.manual.search",
+    "tools.manual.tables",
+]
 
 root_doc = "docs/index"
 include_patterns = ["docs/*.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "systemd/README.md"]
@@ -16,6 +22,7 @@ highlight_language = "text"
 html_theme = "furo"
 html_static_path = ["static"]
 html_css_files = ["manual.css"]
+html_js_files = ["manual.js"]
 html_extra_path = ["index.html"]
 html_copy_source = html_show_copyright = html_use_index = False
 copybutton_selector = ".highlight-sh pre, .highlight-yaml pre"
