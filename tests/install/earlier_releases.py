@@ -1,6 +1,7 @@
 """Earlier releases from the repository's history, and DPUs that notice a reboot under a loaded host."""
 
 import contextlib
+import datetime as dt
 import shlex
 import subprocess
 import threading
@@ -60,6 +61,8 @@ class Agents:
         self._thread = threading.Thread(target=self._run)
         self.reboots = []
         """The DPU and its host's workloads, for each reboot."""
+        self.report_boot_times = False
+        """Whether the operator can tell which pods are older than a DPU's boot. `recreatePods` needs that."""
 
     def __enter__(self):
         self._thread.start()
@@ -82,5 +85,6 @@ class Agents:
                     )
                     boots[dpu] = boot
                 if boot and notes.get(BOOT_ID) != boot:
+                    boot_time = dt.datetime.now(dt.UTC) if self.report_boot_times else None
                     with contextlib.suppress(ApiError):  # the resource or the Node has been deleted
-                        report(self._stage, dpu)
+                        report(self._stage, dpu, boot_time=boot_time)

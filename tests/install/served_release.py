@@ -58,6 +58,7 @@ def serve_with(version, site, stage, reader):
 
 def upgrade(stage, pages, agents):
     """Follow upgrade.md up to the update of the tenant's accounts."""
+    agents.report_boot_times = True
     hosts = hand_overs(stage)
     with drained_reboots(stage, pages, agents):
         pages.run_block("helm upgrade")
@@ -80,7 +81,7 @@ def finish_upgrade(stage, pages, agents):
     with undisturbed(stage, pages, agents):
         pages.add_fields("deletionProtection: Enabled")
         pages.run_block("kubectl apply -f tenant-1.yaml")
-        pages.run_block("status --wait")
+        pages.run_block("status --wait", **{"30m": "3m"})
     stage.wait_condition("DeletionProtected", "True")
 
 
