@@ -41,8 +41,13 @@ python3 -m pip install --quiet --disable-pip-version-check --no-cache-dir --no-d
 uv=$work/uv/bin/uv
 export UV_CACHE_DIR=$work/cache UV_PYTHON_INSTALL_DIR=$folder/python UV_LINK_MODE=copy UV_COMPILE_BYTECODE=1
 
-echo "Looking for Python 3.11 or newer, and downloading it if there is none."
-"$uv" venv --quiet --clear --no-project --python '>=3.11' "$folder/venv" ||
+python='>=3.11'
+if ! "$uv" python find --system --no-project "$python" >/dev/null 2>&1; then
+	# That of Ubuntu 24.04. uv would otherwise take the newest release, with which the agent is not tested.
+	python=3.12
+	echo "Downloading Python $python, because this system has no Python 3.11 or newer."
+fi
+"$uv" venv --quiet --clear --no-project --python "$python" "$folder/venv" ||
 	fail "There is no Python 3.11 or newer." "Let the DPU reach GitHub, or put such a Python into PATH."
 
 echo "Installing the agent and its libraries."

@@ -58,6 +58,23 @@ def test_script_installs_a_working_agent(tmp_path, release):
     assert sorted(each.name for each in prefix.rglob("*")) == ["bin", "lib"]
 
 
+@pytest.mark.long
+def test_old_system_gets_the_python_of_ubuntu_24_04(tmp_path):
+    """The mirror is an empty folder, so the error shows which Python would have been downloaded."""
+    python = shutil.which("python3.10", path=PYENV) or shutil.which("python3.10")
+    if not python:
+        pytest.skip("Python 3.10 is not installed")
+    programs = tmp_path / "bin"
+    programs.mkdir()
+    (programs / "python3").symlink_to(python)
+    for name in ("realpath", "dirname", "mkdir", "mktemp", "rm", "tail", "uname"):
+        (programs / name).symlink_to(shutil.which(name))
+    done = run(SCRIPT, PREFIX=tmp_path / "local", PATH=programs, UV_PYTHON_INSTALL_MIRROR=tmp_path.as_uri())
+    assert done.returncode == 1
+    assert "cpython-3.12." in done.stderr
+    assert "Let the DPU reach GitHub" in done.stderr
+
+
 def test_another_dpu_agent_is_kept(tmp_path):
     other = tmp_path / "bin/dpu-agent"
     other.parent.mkdir()
