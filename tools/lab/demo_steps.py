@@ -5,9 +5,11 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
 import textwrap
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +32,7 @@ TENANT_KUBECONFIG = "tenant-admin.kubeconfig"
 
 TIMEOUT = 60.0
 """Timeout for one step in seconds, with room for a busy machine."""
+_INDENT = "  "
 
 
 class Steps:
@@ -56,21 +59,45 @@ class Steps:
             "PATH": os.pathsep.join([*programs, os.environ["PATH"]]),
             "KUBECONFIG": str(lab.infra.admin_kubeconfig),
             "KUBECACHEDIR": str(lab.folder / "kubectl-cache"),
+            "TERM": "xterm",
+            "NO_COLOR": "1",
+            "COLUMNS": str(_width() - len(_INDENT)),
         }
         with self.waiting("running the command"):
-            done = subprocess.run(
-                ["bash", "-o", "pipefail", "-c", command], cwd=lab.folder, env=os.environ | variables, text=True,
-                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False,
-            )  # fmt: skip
-        if done.returncode != expected:
-            raise LabError(f"`{command}` exited with {done.returncode}, expected {expected}:", f"\n{done.stdout}")
+            code, output = _run_on_terminal(command, lab.folder, os.environ | variables)
+        if code != expected:
+            raise LabError(f"`{command}` exited with {code}, expected {expected}:", f"\n{output}")
         if shows_output:
-            self.show("\n".join(wrapped(f"  {line}") for line in done.stdout.splitlines() if line))
+            self.show("\n".join(wrapped(_INDENT + line) for line in output.splitlines() if line))
+
+
+def _run_on_terminal(command: str, folder: Path, variables: Mapping[str, str]) -> tuple[int, str]:
+    """Return a command's exit code, and its output as a user would see it.
+
+    Standard error goes to a file, because a command would draw its progress on a terminal.
+    """
+    argv = ["bash", "-o", "pipefail", "-c", command]
+    screen, terminal = os.openpty()
+    shown = b""
+    with tempfile.TemporaryFile() as errors, os.fdopen(screen, "rb", buffering=0) as reader:
+        child = subprocess.Popen(
+            argv, cwd=folder, env=variables, stdin=subprocess.DEVNULL, stdout=terminal, stderr=errors
+        )
+        os.close(terminal)
+        with child, suppress(OSError):  # reading fails when the command has exited
+            while chunk := reader.read(4096):
+                shown += chunk
+        errors.seek(0)
+        return child.returncode, (errors.read() + shown).decode()
+
+
+def _width() -> int:
+    return min(shutil.get_terminal_size((120, 24)).columns, 120)
 
 
 def wrapped(line: str) -> str:
     """Wrap the last column of a line to the terminal's width, without splitting names."""
-    width = min(shutil.get_terminal_size((120, 24)).columns, 120)
+    width = _width()
     indent = max((gap.end() for gap in re.finditer("  +", line[: width // 2])), default=0)
     return textwrap.fill(line, width, subsequent_indent=" " * indent, break_long_words=False, break_on_hyphens=False)
 
