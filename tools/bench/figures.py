@@ -65,6 +65,7 @@ OPERATOR: Mapping[str, Target] = {
     "fleet_update_growth": Target(1.2),
     "fleet_report_growth": Target(1.2),
     "fleet_cordon_growth": Target(1.2),
+    "status_ratio": Target(1.3),
     "hand_over_ratio": Target(1.2),
     "hand_over_requests_growth": Target(1.2),
     "rollout_ratio": Target(1.2),

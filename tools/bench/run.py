@@ -16,7 +16,7 @@ from tools.bench import process
 from tools.bench.base import Base
 from tools.bench.environment import Environment
 from tools.bench.figures import TARGETS, verdicts
-from tools.bench.parts import agent, apart, arm, boot, churn, first, fleet, hand_over, hostile, plan, rest, sync
+from tools.bench.parts import agent, apart, arm, boot, churn, first, fleet, hand_over, hostile, plan, rest, status, sync
 from tools.bench.sides import Side
 
 AGENT_PARTS = ("dry-run", "arm", "rest", "port", "boot")
@@ -31,10 +31,12 @@ HOSTILE = "hostile"
 FLEET = "fleet"
 """Runs in its own lab, with a thousand DPUs and no other tenants."""
 FLEET_DPUS = 1000
+STATUS = "status"
+"""Runs in a lab like that of `FLEET`."""
 HAND_OVER = "hand-over"
 ROLLOUT = "rollout"
 """Runs in its own labs, with up to a hundred hosts that reboot."""
-PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, CHURN, HOSTILE, FLEET, HAND_OVER, ROLLOUT)
+PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, CHURN, HOSTILE, FLEET, STATUS, HAND_OVER, ROLLOUT)
 
 Raw = dict[str, Any]
 
@@ -86,6 +88,8 @@ def _measure(parts: list[str], results: Mapping[str, "Result"], *, quick: bool, 
         results["operator"].take(HOSTILE, partial(_hostile, quick=quick))
     if FLEET in parts:
         results["operator"].take(FLEET, partial(_fleet, quick=quick, dpus=dpus))
+    if STATUS in parts:
+        results["operator"].take(STATUS, partial(_status, quick=quick))
     if HAND_OVER in parts:
         results["operator"].take(HAND_OVER, partial(_hand_over, quick=quick))
     if ROLLOUT in parts:
@@ -224,6 +228,11 @@ def _fleet(*, quick: bool, dpus: int | None) -> tuple[Raw, Raw]:
     sizes = ((20, 100) if quick else (100, FLEET_DPUS)) + ((dpus,) if dpus else ())
     with Environment(many_nodes=True) as environment:
         return fleet.fleet(environment, sizes=sizes, samples=5 if quick else 20, seconds=30 if quick else 120)
+
+
+def _status(*, quick: bool) -> tuple[Raw, Raw]:
+    with Environment(many_nodes=True) as environment:
+        return status.status(environment, size=100 if quick else FLEET_DPUS, samples=3 if quick else 11)
 
 
 def _hand_over(*, quick: bool) -> tuple[Raw, Raw]:

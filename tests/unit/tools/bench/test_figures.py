@@ -126,6 +126,7 @@ def test_every_documented_figure_has_a_target():
         "fleet_cordon_seconds",
         "fleet_start_seconds",
         "fleet_status_seconds",
+        "status_ratio",
         "fleet_gather_seconds",
         "fleet_start_growth",
         "fleet_rest_growth",
