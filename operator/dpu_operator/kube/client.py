@@ -26,6 +26,7 @@ from dpu_operator.kube.budget import Meter, TenantBudget
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.kube.responses import (
     KEY_SET,
+    Parser,
     Response,
     Stream,
     failed,
@@ -143,6 +144,7 @@ class Cluster:
         page: int | None = None,
         cached: bool = False,
         keep: Callable[[Obj], Obj] = lambda obj: obj,
+        parse: Parser = json.loads,
     ) -> tuple[Objects, str]:
         """Return the objects, with `apiVersion` and `kind` filled in, and the list's resourceVersion.
 
@@ -157,6 +159,7 @@ class Cluster:
             page: the objects in one response, for small ones. The default suits any kind.
             cached: accept slightly stale data from the server's cache. A consistent read takes up to 100 ms longer.
             keep: reduces an object to the needed fields, so that at most one page is held in full.
+            parse: parses a page, and may leave out fields of its objects.
 
         """
         path = paths.path(kind, namespace, None)
@@ -167,7 +170,7 @@ class Cluster:
         items: Objects = []
         with closing(Meter(self.budget, path)) as meter:
             for _ in range(PAGE_LIMIT):
-                metadata, found = list_parts(await self._call("GET", path, query))
+                metadata, found = list_parts(await self._call("GET", path, query, parse=parse))
                 found = [keep(typed | without_managed_fields(item)) for item in found]
                 meter.add_page(found)
                 items += found
@@ -358,18 +361,27 @@ class Cluster:
         )
 
     async def _call(
-        self, method: str, path: str, query: str = "", *, body: Obj | None = None, content_type: str = JSON
+        self,
+        method: str,
+        path: str,
+        query: str = "",
+        *,
+        body: Obj | None = None,
+        content_type: str = JSON,
+        parse: Parser = json.loads,
     ) -> Obj:
         url = self._url(path, query)
-        obj = await send_with_retries(self.access, lambda: self._call_once(method, url, body, content_type))
+        obj = await send_with_retries(self.access, lambda: self._call_once(method, url, body, content_type, parse))
         return without_managed_fields(obj)
 
-    async def _call_once(self, method: str, url: URL, body: Obj | None, content_type: str) -> Obj:
+    async def _call_once(
+        self, method: str, url: URL, body: Obj | None, content_type: str, parse: Parser = json.loads
+    ) -> Obj:
         data = None if body is None else _encode(body).encode()
         if self._permit is not None and method != "GET":
             await self._permit()
         complete = await self._exchange(method, url, data, content_type)
-        return to_object(complete, secret=self._token.value)
+        return to_object(complete, secret=self._token.value, parse=parse)
 
     async def _exchange(self, method: str, url: URL, data: bytes | None, content_type: str) -> Response:
         try:

@@ -25,6 +25,9 @@ KEY_SET = "application/jwk-set+json"
 """The only type in which an API server offers its signing keys."""
 _MAX_CAUSES = 10
 
+Parser = Callable[[bytes], Any]
+"""Parses JSON, or raises a ValueError."""
+
 
 @dataclass(frozen=True, slots=True)
 class Response:
@@ -72,12 +75,13 @@ class Lines:
             raise Unreachable(f"the server sent a line longer than {LINE_LIMIT >> 20} MiB", sent=True)
 
 
-def to_object(response: Response, *, secret: str) -> Obj:
+def to_object(response: Response, *, secret: str, parse: Parser = json.loads) -> Obj:
     """Return the object in a successful response.
 
     Args:
         response: the HTTP response.
         secret: a credential to redact if the server echoes it.
+        parse: the parser for its body.
 
     Raises:
         ApiError: the server returned an error.
@@ -86,7 +90,7 @@ def to_object(response: Response, *, secret: str) -> Obj:
     """
     if not 200 <= response.status < 300:
         raise failed(response, secret=secret)
-    parsed = _parsed(response.body) if response.content_type in ("application/json", KEY_SET) else None
+    parsed = _parsed(response.body, parse) if response.content_type in ("application/json", KEY_SET) else None
     if not isinstance(parsed, dict):
         shown = one_line(response.content_type, secret=secret) or "none"
         raise Unreachable(f"the response is not a Kubernetes object (content type {shown})", sent=True)
@@ -190,12 +194,12 @@ def parse_retry_after(headers: Mapping[str, str]) -> float | None:
     return float(text) if text.isascii() and text.isdigit() and len(text) < 7 else None
 
 
-def _parsed(raw: bytes) -> Any:
+def _parsed(raw: bytes, parse: Parser = json.loads) -> Any:
     # Parsed JSON has no cycles, and garbage collection during a long list would take a third of the time.
     was_enabled = gc.isenabled()
     gc.disable()
     try:
-        return json.loads(raw)
+        return parse(raw)
     except (ValueError, RecursionError):
         return None
     finally:

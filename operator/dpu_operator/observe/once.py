@@ -1,6 +1,9 @@
 """Reads objects without a watch. A missing object or type is a result, not an error."""
 
+import json
+
 from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.responses import Parser
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
@@ -22,11 +25,13 @@ async def seen(cluster: Cluster, ref: Ref) -> Seen:
     return (await listed(cluster, ref)).one(ref.name)
 
 
-async def listed(cluster: Cluster, ref: Ref, *, labels: str | None = None, fields: str | None = None) -> Listing:
+async def listed(
+    cluster: Cluster, ref: Ref, *, labels: str | None = None, fields: str | None = None, parse: Parser = json.loads
+) -> Listing:
     """List the named object, or all of its kind if the name is empty. A 403 or 404 only sets the visibility."""
     try:
         found, _ = await cluster.list(
-            ref.kind, ref.namespace, name=ref.name or None, label_selector=labels, fields=fields
+            ref.kind, ref.namespace, name=ref.name or None, label_selector=labels, fields=fields, parse=parse
         )
     except ApiError as error:
         if error.status not in {403, 404} and not error.unknown_field:

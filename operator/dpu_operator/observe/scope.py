@@ -51,26 +51,21 @@ OPERAND_SELECTOR = "app=ovnkube-node"
 """The pods of our DaemonSet in a resource's namespace (manifests/ovnkube-node-*.yaml)."""
 
 
+OPERAND_METADATA = (
+    "name", "namespace", "uid", "labels", "creationTimestamp", "deletionTimestamp", "resourceVersion", "finalizers",
+)  # fmt: skip
+
+
 def operand_pod(pod: Obj) -> Obj:
     """Reduce one of our pods to its node, its revision, and its own and its containers' status."""
     meta = pod["metadata"]
     status = map_at(pod, "status")
-    kept = (
-        "name",
-        "namespace",
-        "uid",
-        "labels",
-        "creationTimestamp",
-        "deletionTimestamp",
-        "resourceVersion",
-        "finalizers",
-    )
     reported = ("phase", "reason", "message", "conditions")
     containers = ("initContainerStatuses", "containerStatuses")
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {k: meta[k] for k in kept if k in meta},
+        "metadata": {k: meta[k] for k in OPERAND_METADATA if k in meta},
         "spec": {"nodeName": map_at(pod, "spec").get("nodeName")},
         "status": {k: status[k] for k in reported if k in status}
         | {k: [_container(each) for each in status[k]] for k in containers if status.get(k)},

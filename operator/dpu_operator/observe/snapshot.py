@@ -47,7 +47,6 @@ from dpu_operator.observe.scope import (
     POD_NETWORK_USERS,
     WRITTEN_KINDS,
     infra_node,
-    operand_pod,
     placed_pod,
     tenant_node,
 )
@@ -136,16 +135,21 @@ async def cluster_wide(cluster: Cluster) -> Source:
 
 
 async def infra_of_resource(
-    cluster: Cluster, shared: Source, config: Obj, *, now: dt.datetime, with_pods: bool = False, at_once: int = AT_ONCE
+    cluster: Cluster,
+    shared: Source,
+    config: Obj,
+    *,
+    now: dt.datetime,
+    pods: Listing | None = None,
+    at_once: int = AT_ONCE,
 ) -> InfraCluster:
     """Add a resource's own objects to the result of `cluster_wide`. Its DPUs' pods are large, and so are optional."""
     space = config["metadata"]["namespace"]
     source = shared | await _list_all(
         cluster, Ref(CONFIG_MAP, space, ""), Ref(DAEMON_SET, space, ""), Ref(NAMESPACE, None, space), at_once=at_once
     )
-    if with_pods:
-        pods = await listed(cluster, Ref(POD, space, ""), labels=OPERAND_SELECTOR)
-        source[Ref(POD, space, OPERAND_SELECTOR)] = pods.reduced(operand_pod)
+    if pods is not None:
+        source[Ref(POD, space, OPERAND_SELECTOR)] = pods
     config, others = _with_live_state(config, source[CONFIGS].objects, now)
     infra = clusters.infra_cluster(source, config, others=others, delivery=delivery(source), now=now)
     lease = clusters.one(source, PLACE)

@@ -208,6 +208,7 @@ class ApiServer:
         page=None,
         cached=False,
         keep=lambda obj: obj,
+        parse=None,
     ):
         await asyncio.sleep(0)
         if self.read_gate is not None:

@@ -1,6 +1,7 @@
 """The command line of `dpu-operator status` and `explain`."""
 
 import argparse
+import gc
 
 from dpu_operator.commands.common.arguments import (
     Commands,
@@ -116,6 +117,9 @@ def _do_status(options: StatusOptions) -> int:
         from dpu_operator.commands.status import wait  # noqa: PLC0415
 
         return wait.main(options)
+    if not options.watch:
+        # The process is short-lived. Collection would slow the imports, and take a fifth of the time for 1,000 DPUs.
+        gc.disable()
     from dpu_operator.commands.status import status  # noqa: PLC0415
 
     return status.main(options)

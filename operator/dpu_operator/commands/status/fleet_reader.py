@@ -5,6 +5,7 @@ import dataclasses
 import datetime as dt
 from collections.abc import Callable, Sequence
 
+from dpu_operator.commands.status import dpu_pods
 from dpu_operator.commands.status.plan.releases import has_earlier_pods
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.concurrency import AT_ONCE
@@ -107,7 +108,8 @@ async def observe(
 
 
 async def _infra(cluster: Cluster, shared: Source, config: Obj, now: dt.datetime, *, at_once: int) -> InfraCluster:
-    infra = await snapshot.infra_of_resource(cluster, shared, config, now=now, with_pods=True, at_once=at_once)
+    pods = await dpu_pods.read(cluster, config["metadata"]["namespace"])
+    infra = await snapshot.infra_of_resource(cluster, shared, config, now=now, pods=pods, at_once=at_once)
     if not has_earlier_pods(infra.live.get(daemon_set_ref(infra.namespace)), infra.pods):
         return infra
     revisions = await listed(cluster, Ref(CONTROLLER_REVISION, infra.namespace, ""), labels=OPERAND_SELECTOR)

@@ -27,8 +27,6 @@ _COLUMNS = ("TENANT", "DPU", "HOST", "AGENT", "OVNKUBE", "LEASE", "HOST READY", 
 
 def main(options: StatusOptions) -> int:
     """Run the command. Return 3 unless all tenants, DPUs and hosts are healthy."""
-    if not options.watch:
-        gc.disable()  # the process is short-lived, and with 1,000 DPUs collection takes a fifth of its time
     code = asyncio.run(_show(options))
     gc.freeze()  # skips the collection at exit, which would delay the prompt
     return code
