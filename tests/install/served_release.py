@@ -62,7 +62,7 @@ def upgrade(stage, pages, agents):
     hosts = hand_overs(stage)
     with drained_reboots(stage, pages, agents):
         pages.run_block("helm upgrade")
-        stage.wait(lambda: len(agents.reboots) >= len(DPUS), "the DPUs' update", timeout=240)
+        wait_for_dpus(stage, agents)
         assert pages.run_block("agent-version").count(SIMULATED_AGENT) == len(DPUS)
         stage.wait_condition("SystemPodsPlaced", "False")
         system_pods = Reader(pages.shell, pages=("system-pods.md",))
@@ -90,21 +90,20 @@ def roll_back(pages):
     pages.run_block('"paused":true')
     assert "InProgress" not in pages.run_block("hosts list")
     pages.run_block('"deletionProtection":null')
+    pages.shell.run("sed -i /deletionProtection/d tenant-1.yaml")
     pages.run_block("helm rollback")
 
 
 def finish_rollback(stage, pages, agents, earlier):
-    """Follow the remaining steps of rollback.md, once the DPUs have rebooted."""
+    """Follow the remaining steps of rollback.md, once the hosts have the earlier MachineConfig."""
     (pod,) = stage.lab.infra.admin.list("v1/Pod", RELEASE)
     assert pod["spec"]["containers"][0]["image"] == Release.operator
-    pages.run_block("dpu-operator status", dpu_operator=earlier)
     hosts = hand_overs(stage)
     with undisturbed(stage, pages, agents):
         pages.run_block('"paused":null')
         wait_for_rollout(pages.shell)
     assert hand_overs(stage) == hosts
-    with host_reboots(stage, pages):
-        pages.run_block("hosts prepare", dpu_operator=earlier, prepare="prepare --yes")
+    pages.run_block("dpu-operator status", dpu_operator=earlier)
 
 
 def take_back_and_hand_over(stage, shell):
@@ -114,6 +113,10 @@ def take_back_and_hand_over(stage, shell):
         patch = f"spec: {{hosts: {{takeBack: [{take_back}]}}}}"
         shell.run(f"kubectl patch okc cluster -n tenant-1 --type=merge -p '{patch}'")
         stage.wait(lambda state=state: hand_overs(stage)[HOSTS[0]][0] == state, state, timeout=120)
+
+
+def wait_for_dpus(stage, agents):
+    stage.wait(lambda: len(agents.reboots) >= len(DPUS), "every DPU to reboot", timeout=240)
 
 
 def wait_for_rollout(shell):
@@ -133,7 +136,7 @@ def drained_reboots(stage, reader, agents):
     """The block must make each DPU reboot once, and only while its host is empty."""
     agents.reboots.clear()
     yield
-    stage.wait(lambda: len(agents.reboots) >= len(DPUS), "every DPU to reboot", timeout=240)
+    wait_for_dpus(stage, agents)
     wait_until_loaded(stage, reader)
     assert sorted(agents.reboots) == [(dpu, []) for dpu in DPUS]
 

@@ -12,10 +12,12 @@ from tests.install.served_release import (
     finish_rollback,
     finish_upgrade,
     hand_overs,
+    host_reboots,
     roll_back,
     serve_with,
     take_back_and_hand_over,
     upgrade,
+    wait_for_dpus,
 )
 from tests.install.upgrade_fixtures import agents, site, stage
 from tools.lab.lab import DPUS
@@ -43,7 +45,12 @@ def test_hosts_stay_served_through_upgrade_and_rollback(site, stage, reader, age
     hosts = hand_overs(stage)
     with drained_reboots(stage, pages, agents):
         roll_back(pages)
-    assert hand_overs(stage) == hosts
+        wait_for_dpus(stage, agents)
+        stage.wait(lambda: hand_overs(stage) == hosts, "the hosts to be uncordoned, without a reboot", timeout=120)
+        stage.wait_condition("Degraded", "True", reason="HostsDrifted")
+        with host_reboots(stage, pages):
+            pages.run_block("hosts manifests", dpu_operator=earlier)
+            pages.run_block("--server-side")
     assert node_variables(stage) == variables
     assert not dpus_have_token(stage)
     finish_rollback(stage, pages, agents, earlier)

@@ -10,6 +10,7 @@ from tests.install.served_release import (
     finish_rollback,
     finish_upgrade,
     hand_overs,
+    host_reboots,
     roll_back,
     serve_with,
     take_back_and_hand_over,
@@ -59,6 +60,8 @@ def test_hosts_stay_served_through_upgrade_and_rollback(site, stage, reader, age
         assert NUMBERED_SECRET in pages.run_block("kubectl get secrets")
     assert hand_overs(stage) == hosts
     assert dpus_have_token(stage)
+    with host_reboots(stage, pages):
+        pages.run_block("hosts prepare", dpu_operator=earlier, prepare="prepare --yes")
     finish_rollback(stage, pages, agents, earlier)
     assert pages.left == []
     take_back_and_hand_over(stage, pages.shell)
