@@ -40,8 +40,8 @@ admissionPolicy: true
 # A NetworkPolicy that admits connections only to the operator's metrics port.
 networkPolicy: true
 
-# The operator's container. The request fits 1,000 DPUs in 20 tenants. The limit fits 3,000, with room for several
-# tenants that use their whole budget.
+# The operator's container. The request fits 1,000 DPUs in 20 tenants. The limit leaves room for a larger fleet, and
+# for several tenants that use their whole budget.
 resources:
   requests:
     cpu: 20m

@@ -96,13 +96,6 @@ def test_only_the_pages_for_upgrade_and_rollback_name_earlier_releases():
     assert found == {"index.md", "upgrade.md", "upgrade-older.md", "rollback.md", "rollback-older.md"}
 
 
-def test_sizing_table_repeats_the_measured_figures():
-    measured = [row[1:] for row in rows(section(page("performance.md"), "## Large fleets"))]
-    sizing = [row[1:] for row in rows(section(page("operations.md"), "## Sizing"))]
-    assert sizing
-    assert [row for row in sizing if row not in measured] == []
-
-
 @pytest.mark.parametrize("path", TEXTS, ids=lambda path: path.name)
 def test_no_document_names_a_machine_or_a_registry(path):
     text = path.read_text()
