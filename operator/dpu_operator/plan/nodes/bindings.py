@@ -81,7 +81,7 @@ def _from_json(data: Mapping[str, str], namespace: str) -> Bindings:
     patch = json.dumps({"data": {KEY: None}})
     remedy = (
         "Check who has changed it. If the comments `# bound to` in the other keys are right, restore it from them with "
-        f"`kubectl patch configmap {NODE_ENV} -n {quoted(namespace)} --type=merge -p '{patch}'`."
+        f"`kubectl patch configmap {NODE_ENV} -n {quoted(namespace)} --type=merge -p {quoted(patch)}`."
     )
     return Bindings(_from_comments(data).hosts, _unreadable(KEY, remedy))
 

@@ -80,8 +80,8 @@ class RolloutFacts:
         match reason:
             case Reason.HOST_NOT_FOUND if host in self._rejected_dpus:
                 # `init` writes a name to both places.
-                dpu = quoted(self._rejected_dpus[host])
-                command = f"kubectl annotate node {dpu} --overwrite {TENANT_NODE_ANNOTATION}=HOST"
+                dpu = self._rejected_dpus[host]
+                command = f"kubectl annotate node {quoted(dpu)} --overwrite {TENANT_NODE_ANNOTATION}=HOST"
                 return f"Let that node join, or correct the name in spec.hosts and with `{command}`."
             case Reason.HOST_NOT_FOUND:
                 remedy = "Correct the name in spec.hosts, or let that node join the tenant."
