@@ -13,7 +13,7 @@ from dpu_operator.hosts.plan.status_report import StatusBuilder
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.hosts_settings import HostsSettings
-from dpu_operator.plan import with_hosts
+from dpu_operator.plan.compose import with_hosts
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.node_report import CARD, State

@@ -17,7 +17,7 @@ from dpu_operator.model.kinds import DAEMON_SET, SECRET, Obj, kind_of
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from dpu_operator.observe.systemd_tree import load_tree
-from dpu_operator.plan import plan
+from dpu_operator.plan.compose import plan
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance import gate, reboots
 from dpu_operator.plan.node_index import Nodes

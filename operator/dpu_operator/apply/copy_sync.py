@@ -9,7 +9,6 @@ import logging
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from dpu_operator import plan as planning
 from dpu_operator.apply.executor import FailedStep, apply
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.throttle import Throttle
@@ -20,7 +19,9 @@ from dpu_operator.model.kinds import Obj
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Step
 from dpu_operator.observe.watches.resource_watches import ResourceWatches
+from dpu_operator.plan import compose
 from dpu_operator.plan.diff import is_ours
+from dpu_operator.plan.missed_copies import missed_copies
 from dpu_operator.plan.ovnkube import tenant_copies
 
 logger = logging.getLogger(__name__)
@@ -86,14 +87,14 @@ class CopySync:
             return False
         config = self._watches.config
         uid = text_at(live, "metadata", "uid")
-        self._copier.offer(ref, lambda: planning.copy_step(key, source, ref, config, uid=uid))
+        self._copier.offer(ref, lambda: compose.copy_step(key, source, ref, config, uid=uid))
         return True
 
     def catch_up(self) -> None:
         """Update the copies of tenant objects that changed while they were not watched. Call it after a new list."""
         if self._watches.deleting:
             return
-        for step in planning.missed_copies(self._watches.config, live=self._live, source=self._watches.tenant_object):
+        for step in missed_copies(self._watches.config, live=self._live, source=self._watches.tenant_object):
             if self._caught_up.get(step.ref) != step:  # otherwise it is being written
                 self._caught_up[step.ref] = step
                 self._copier.offer(step.ref, lambda step=step: step)  # type: ignore[misc]

@@ -8,13 +8,15 @@ runs the reconcile loop again, with a plan of its own.
 import asyncio
 import logging
 
-from dpu_operator import plan as planning
 from dpu_operator.apply.drain_worker import open_gates, restore_all_hosts
 from dpu_operator.controller.reconcile import ReconcileContext, Reconciler
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.kube.concurrency import cancel_and_wait
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.planned import TenantPlan
+from dpu_operator.plan import compose
+from dpu_operator.plan.maintenance import host_drains
+from dpu_operator.plan.removal import drained_removal, removal
 from dpu_operator.report import logs
 
 logger = logging.getLogger(__name__)
@@ -55,20 +57,20 @@ class Deletion:
             infra = await watches.infra_cluster(list_gates=True)
         except ClusterError as error:
             return f"The drain gates could not be listed ({str(error).rstrip('.')}). Retrying."
-        plan, waits_for = planning.removal(infra, hosts_restored=self._hosts_released)
+        plan, waits_for = removal(infra, hosts_restored=self._hosts_released)
         failures = tuple(failure.message for failure in await reconciler.execute(plan))
-        await open_gates(planning.all_gates_opened(infra), self._controller.cluster)
+        await open_gates(host_drains.all_gates_opened(infra), self._controller.cluster)
 
         if waits_for:
             try:
-                await reconciler.status.write(planning.with_failures(plan, failures), infra.config)
+                await reconciler.status.write(compose.with_failures(plan, failures), infra.config)
             except ClusterError as error:
                 logger.warning("The status could not be written: %s", error)
         return failures[0] if failures else waits_for
 
     async def _drain_hosts(self, infra: InfraCluster) -> str:
         """Run the loop while hosts must be drained. Return what that waits for, or '' if no more will be drained."""
-        if planning.in_removal(infra) and self._drains_wait_for and not self._drains_done.is_set():
+        if host_drains.in_removal(infra) and self._drains_wait_for and not self._drains_done.is_set():
             if self._drain_loop is None and not self._reconciler.running:
                 loop = self._reconciler.run(self._drains_done.wait(), self._plan_drains)
                 self._drain_loop = asyncio.create_task(loop, name=f"deletion of {self._reconciler.title}")
@@ -79,7 +81,7 @@ class Deletion:
         return ""
 
     def _plan_drains(self, infra: InfraCluster, tenant: TenantCluster) -> TenantPlan:
-        plan, self._drains_wait_for = planning.drained_removal(infra, tenant)
+        plan, self._drains_wait_for = drained_removal(infra, tenant)
         return plan
 
     async def close(self) -> None:

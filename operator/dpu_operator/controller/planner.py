@@ -1,12 +1,12 @@
 """Chooses between a partial and a full plan for each reconcile of one OVNKubeConfig."""
 
-from dpu_operator import plan as planning
 from dpu_operator.model.changes import Changes
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.planned import TenantPlan
 from dpu_operator.observe.watches.journal import Journal
 from dpu_operator.observe.watches.object_store import Stores
 from dpu_operator.plan.delivery.machineconfig import Tree
+from dpu_operator.plan.partial import replan
 
 
 class Planner:
@@ -14,7 +14,7 @@ class Planner:
 
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
-        self._basis: planning.Basis | None = None
+        self._basis: replan.Basis | None = None
         self._stores: Stores | None = None
         self._journals: list[Journal] = []
 
@@ -29,9 +29,9 @@ class Planner:
         changes = self._changes() if stores == self._stores else None
         plan = None
         if basis is not None and changes is not None:
-            plan = planning.partial_plan(basis, changes, infra, tenant, tree=self._tree)
+            plan = replan.partial_plan(basis, changes, infra, tenant, tree=self._tree)
         if plan is None:
-            plan, basis = planning.full_plan(infra, tenant, tree=self._tree)
+            plan, basis = replan.full_plan(infra, tenant, tree=self._tree)
             self._stores = stores
             nodes, *own = stores
             followed = basis.selection.at_rest if basis else ()

@@ -14,7 +14,6 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 
-from dpu_operator import plan as planning
 from dpu_operator.apply.certificate_issuer import CertificateIssuer
 from dpu_operator.apply.copy_sync import Copier, CopySync
 from dpu_operator.apply.drain_worker import DrainSlots, DrainWorker
@@ -34,7 +33,7 @@ from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, HostsReport, TenantPlan
 from dpu_operator.observe.watches import resource_watches
 from dpu_operator.observe.watches.resource_watches import ResourceWatches
-from dpu_operator.plan import field_owners
+from dpu_operator.plan import compose, field_owners
 from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.report import logs
 from dpu_operator.report.node_events import NodeNotes, post_event
@@ -179,8 +178,8 @@ class Reconciler:
         # Report
         if not failures and (wait := self._wait_for_responses(to_report=True)):
             return wait
-        plan = planning.with_hosts(plan, self._move_hosts(infra, plan))
-        await self.status.write(planning.with_failures(plan, tuple(f.message for f in failures)), infra.config)
+        plan = compose.with_hosts(plan, self._move_hosts(infra, plan))
+        await self.status.write(compose.with_failures(plan, tuple(f.message for f in failures)), infra.config)
         await self.status.announce(self._hosts.take_notes(), infra.config)
         if failures:
             return self._back_off()

@@ -8,7 +8,6 @@ from functools import cache
 from importlib import resources
 from pathlib import Path
 
-from dpu_operator import plan as planning
 from dpu_operator.apply import executor
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder
@@ -25,6 +24,7 @@ from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
 from dpu_operator.observe.systemd_tree import load_tree
+from dpu_operator.plan import compose
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.report.status import build_status
 from dpu_shared.host_config import HostConfig
@@ -117,7 +117,7 @@ class World:
         return dataclasses.replace(made, **self.infra_changes)
 
     def plan(self):
-        return planning.plan(self.infra(), self.tenant, tree=TREE)
+        return compose.plan(self.infra(), self.tenant, tree=TREE)
 
     def do(self, steps):
         """Execute the steps in order, as the executor does."""

@@ -9,8 +9,8 @@ from typing import Any
 from dpu_operator.model.changes import Change, Changes
 from dpu_operator.model.fields import name_of
 from dpu_operator.observe.systemd_tree import load_tree
-from dpu_operator.plan import full_plan, partial_plan
 from dpu_operator.plan.node_index import indexed
+from dpu_operator.plan.partial.replan import full_plan, partial_plan
 from dpu_shared import node_report
 from tools.bench.figures import ms, paired_ratio, percentile, ratio
 from tools.bench.worlds import worlds

@@ -9,7 +9,6 @@ import os
 import sys
 from pathlib import Path
 
-from dpu_operator import plan as planning
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder, output
 from dpu_operator.commands.render.options import RenderOptions
@@ -21,6 +20,7 @@ from dpu_operator.model.spec import ResourceSpec
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE
 from dpu_operator.observe.systemd_tree import load_tree
+from dpu_operator.plan import compose
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -95,10 +95,10 @@ def _plan(options: RenderOptions) -> TenantPlan:
         delivery=DELIVERIES[options.host_configuration],
     )
     tree = load_tree(os.environ)
-    plan = planning.plan(infra, tenant, tree=tree)
+    plan = compose.plan(infra, tenant, tree=tree)
     # Evaluate the conditions as if the plan had been applied. Otherwise they would only report missing objects.
     applied = {step.ref: step.object for step in plan.steps if isinstance(step, Apply)}
-    after = planning.plan(dataclasses.replace(infra, live={**infra.live, **applied}), tenant, tree=tree)
+    after = compose.plan(dataclasses.replace(infra, live={**infra.live, **applied}), tenant, tree=tree)
     return dataclasses.replace(plan, conditions=after.conditions)
 
 

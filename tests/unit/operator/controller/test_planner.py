@@ -5,12 +5,12 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator import plan as planning
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.observe.watches import dpu_cluster, journal
 from dpu_operator.plan import reports
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.partial import replan
 from dpu_shared import node_report
 from tests.unit.operator.api_server import ApiServer
 from tests.unit.operator.controller.infra_changes import change
@@ -60,7 +60,7 @@ async def test_cost_of_a_report_is_independent_of_dpu_count(monkeypatch):
 
 async def test_a_report_reaches_the_status_without_a_full_plan(monkeypatch):
     async with serving(monkeypatch) as stage:
-        monkeypatch.setattr(planning, "full_plan", None)
+        monkeypatch.setattr(replan, "full_plan", None)
         await change(stage, 8, DEGRADED)
         await stage.until(lambda: stage.condition("HostsConfigured") == ("False", "Degraded"))
         assert stage.status()["dpus"] == {"total": 12, "mapped": 12, "configured": 11, "unwell": ["dpu-8"]}
@@ -95,7 +95,7 @@ async def test_tenant_changes_survive_a_kubeconfig_switch(monkeypatch):
 
 async def test_failed_partial_plan_is_followed_by_a_full_one(monkeypatch, caplog):
     async with serving(monkeypatch) as stage:
-        monkeypatch.setattr(planning, "partial_plan", None)
+        monkeypatch.setattr(replan, "partial_plan", None)
         await change(stage, 8, DEGRADED)
         await stage.until(lambda: "This reconcile failed" in caplog.text)
         stage.session.wake()
@@ -159,7 +159,7 @@ async def test_dpu_joining_the_pool_counts_with_its_config(monkeypatch):
 
 async def test_first_plan_has_all_its_inputs(monkeypatch):
     """Each input that arrives later costs another full plan for each tenant."""
-    inputs, full_plan = [], planning.full_plan
+    inputs, full_plan = [], replan.full_plan
 
     def recorded(infra, tenant, **options):
         inputs.append((infra.node_credential_unverified, tenant.objects))
@@ -168,7 +168,7 @@ async def test_first_plan_has_all_its_inputs(monkeypatch):
     async def compare(*_):
         return dpu_cluster.Comparison(done=True)
 
-    monkeypatch.setattr(planning, "full_plan", recorded)
+    monkeypatch.setattr(replan, "full_plan", recorded)
     monkeypatch.setattr(dpu_cluster, "has_same_endpoint", lambda *_: False)
     monkeypatch.setattr(dpu_cluster, "compare", compare)
     async with serving(monkeypatch):

@@ -10,7 +10,6 @@ import time
 
 import pytest
 
-from dpu_operator import plan as planning
 from dpu_operator.commands.render import folder
 from dpu_operator.controller import reconcile, wakeups
 from dpu_operator.controller.planner import Planner
@@ -24,6 +23,7 @@ from dpu_operator.model.objects import DPU_LABEL, OWNER_ANNOTATION, Ref
 from dpu_operator.observe import credentials
 from dpu_operator.observe.watches import pools, resource_watches
 from dpu_operator.observe.watches.infra import MachineConfigPools
+from dpu_operator.plan import compose
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from tests.unit.operator.api_server import ApiServer
 from tests.unit.operator.controller.infra_changes import draining_config, second
@@ -744,7 +744,7 @@ async def test_outdated_step_is_skipped(monkeypatch):
         await stage.settled()
         infra, tenant = await stage.session.watches.infra_cluster(), stage.session.watches.tenant_cluster()
         live = {ref: obj for ref, obj in infra.live.items() if ref != COPY}
-        plan = planning.plan(dataclasses.replace(infra, live=live), tenant, tree=stage.controller.tree)
+        plan = compose.plan(dataclasses.replace(infra, live=live), tenant, tree=stage.controller.tree)
         (step,) = plan.steps
         assert not stage.session._copies.is_outdated(step)
         slow_plan(monkeypatch)

@@ -1,6 +1,6 @@
 """Measures the cost of a plan in executed lines."""
 
-from dpu_operator.plan import plan
+from dpu_operator.plan.compose import plan
 from tests.unit.operator.example_world import TREE
 from tests.unit.operator.lines import counted_lines
 

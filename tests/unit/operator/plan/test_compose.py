@@ -8,15 +8,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dpu_operator import plan as planning
 from dpu_operator.model.clusters import UNSEEN_TENANT, LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, SECRET
 from dpu_operator.model.objects import HASH_ANNOTATION, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Truth
 from dpu_operator.observe.scope import OPTIONAL, REQUIRED
+from dpu_operator.plan import compose
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.plan.diff import retyped
 from dpu_operator.plan.ovnkube.script_map import scripts_name
+from dpu_operator.plan.removal import removal
 from dpu_shared.steps import Disruption
 from tests.unit.exhaustive_cases import exhaustive_except
 from tests.unit.operator.example_world import (
@@ -171,7 +172,7 @@ def test_plan_is_deterministic_and_mutates_nothing():
     world = modified_by_others()
     infra, tenant = world.infra(), world.tenant
     before = copy.deepcopy((infra, tenant))
-    assert planning.plan(infra, tenant, tree=TREE) == planning.plan(infra, tenant, tree=TREE)
+    assert compose.plan(infra, tenant, tree=TREE) == compose.plan(infra, tenant, tree=TREE)
     assert (infra, tenant) == before
 
 
@@ -414,7 +415,7 @@ def test_a_copy_step_writes_what_the_plan_would_write():
     obj = world.tenant.object(TenantKey.OVNKUBE_CONFIG)
     assert obj is not None
     assert isinstance(planned, Apply)
-    short = planning.copy_step(TenantKey.OVNKUBE_CONFIG, obj, COPY, world.config)
+    short = compose.copy_step(TenantKey.OVNKUBE_CONFIG, obj, COPY, world.config)
     assert (short.object, short.replaces) == (planned.object, True)
     assert short.object["metadata"]["annotations"][HASH_ANNOTATION]
 
@@ -494,28 +495,28 @@ def test_newer_resource_starts_when_the_older_is_gone():
 # removal
 
 
-def removal(world):
-    plan, waits_for = planning.removal(world.infra())
+def removal_steps(world):
+    plan, waits_for = removal(world.infra())
     return [(type(step).__name__, step.ref) for step in plan.steps], waits_for
 
 
 def test_removal_deletes_machine_config_then_waits():
     world = healthy()
     ours = ref_of(world.infra())
-    steps, waits_for = removal(world)
+    steps, waits_for = removal_steps(world)
     assert steps == [("Delete", ours)]
     assert waits_for
-    world.do(planning.removal(world.infra())[0].steps)
-    steps, waits_for = removal(world)
+    world.do(removal(world.infra())[0].steps)
+    steps, waits_for = removal_steps(world)
     assert steps == []
     assert "still includes" in waits_for
     world.machine_config_operator()
-    assert removal(world) == ([], "")
+    assert removal_steps(world) == ([], "")
 
 
 def test_removal_leaves_namespace_to_garbage_collection():
     world = healthy()
-    plan, _ = planning.removal(world.infra())
+    plan, _ = removal(world.infra())
     assert [step.ref.kind for step in plan.steps] == [MACHINE_CONFIG]
     conditions = {c.type: (str(c.status), c.reason) for c in plan.conditions}
     assert conditions["MachineConfigApplied"] == ("False", "Removing")
@@ -529,7 +530,7 @@ def test_removal_deletes_the_gates():
     world.config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
     world.converge()
     world.infra_changes["live"] = world.server.objects
-    names = [ref.name for _, ref in removal(world)[0]]
+    names = [ref.name for _, ref in removal_steps(world)[0]]
     assert names == [ref_of(world.infra()).name, "dpu-drain-gate"]
 
 
@@ -537,25 +538,25 @@ def test_removal_skips_terminating_and_foreign_objects():
     world = healthy()
     ours = ref_of(world.infra())
     world.edit(ours, lambda obj: obj["metadata"].update({"deletionTimestamp": "2026-05-20T00:00:00Z"}))
-    steps, waits_for = removal(world)
+    steps, waits_for = removal_steps(world)
     assert (steps, bool(waits_for)) == ([], True)
     world = healthy()
     world.edit(ours, lambda obj: obj["metadata"]["annotations"].update({OWNER_ANNOTATION: "elsewhere/rival"}))
-    assert removal(world) == ([], "")
+    assert removal_steps(world) == ([], "")
 
 
 def test_removal_does_not_read_the_tenant():
     world = healthy()
     world.tenant = UNSEEN_TENANT
-    assert removal(world)[0]
-    world.do(planning.removal(world.infra())[0].steps)
+    assert removal_steps(world)[0]
+    world.do(removal(world.infra())[0].steps)
     world.machine_config_operator()
-    assert removal(world) == ([], "")
+    assert removal_steps(world) == ([], "")
 
 
 def test_removal_waits_while_machine_config_is_unknown():
     world = World(infra_changes={"live_complete": False})
-    steps, waits_for = removal(world)
+    steps, waits_for = removal_steps(world)
     assert (steps, bool(waits_for)) == ([], True)
 
 
@@ -564,18 +565,18 @@ def test_removal_waits_while_machine_config_is_unknown():
 
 def test_failed_writes_show_only_on_degraded():
     plan = healthy().plan()
-    after = planning.with_failures(plan, ("ConfigMap tenant-1/x could not be written (HTTP 403 Forbidden: no).",))
+    after = compose.with_failures(plan, ("ConfigMap tenant-1/x could not be written (HTTP 403 Forbidden: no).",))
     changed_ones = [c for c, before in zip(after.conditions, plan.conditions, strict=True) if c != before]
     assert [(c.type, str(c.status), c.reason) for c in changed_ones] == [("Degraded", "True", "WriteFailed")]
     assert changed_ones[0].message == (
         "ConfigMap tenant-1/x could not be written (HTTP 403 Forbidden: no). The operator will retry."
     )
-    assert planning.with_failures(plan, ()) is plan
+    assert compose.with_failures(plan, ()) is plan
 
 
 @pytest.mark.parametrize(("count", "expected"), [(2, "1 other write also failed."), (4, "3 other writes also failed.")])
 def test_several_failed_writes_are_counted(count, expected):
-    after = planning.with_failures(healthy().plan(), ("A could not be written (x).",) * count)
+    after = compose.with_failures(healthy().plan(), ("A could not be written (x).",) * count)
     message = next(c.message for c in after.conditions if c.type == "Degraded")
     assert message == f"A could not be written (x). The operator will retry. {expected}"
 

@@ -12,7 +12,7 @@ from dpu_operator.model.kinds import kind_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete, Truth
 from dpu_operator.observe.systemd_tree import load_tree
-from dpu_operator.plan import plan
+from dpu_operator.plan.compose import plan
 from dpu_operator.plan.tenant import ovnkube_conf
 from tests.clocks import cpu_seconds
 from tests.unit.exhaustive_cases import exhaustive_except

@@ -5,14 +5,15 @@ import dataclasses
 
 import pytest
 
-from dpu_operator import plan as planning
 from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.kinds import DAEMON_SET
 from dpu_operator.model.objects import OWNER_ANNOTATION
 from dpu_operator.plan.delivery.machineconfig import ref_of
+from dpu_operator.plan.maintenance import host_drains
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.host_drains import SKIP_WAIT_ANNOTATION, retired
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
+from dpu_operator.plan.removal import drained_removal
 from tests.unit.operator.example_world import config_map, healthy
 
 TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
@@ -29,7 +30,7 @@ def deleted():
 
 
 def removal(world):
-    return planning.drained_removal(world.infra(), world.tenant)
+    return drained_removal(world.infra(), world.tenant)
 
 
 def without_machine_config(world):
@@ -56,7 +57,7 @@ def condition(world, kind):
 
 def test_machine_config_is_deleted_but_pods_and_gates_stay():
     world = deleted()
-    assert planning.in_removal(world.infra())
+    assert host_drains.in_removal(world.infra())
     plan, waits = removal(world)
     assert [step.ref for step in plan.steps] == [ref_of(world.infra())]
     assert waits
@@ -148,6 +149,6 @@ def theirs(world):
 )
 def test_no_drain_if_deletion_skips_reboot_or_wait(change):
     world = deleted()
-    assert planning.in_removal(world.infra())
+    assert host_drains.in_removal(world.infra())
     change(world)
-    assert not planning.in_removal(world.infra())
+    assert not host_drains.in_removal(world.infra())

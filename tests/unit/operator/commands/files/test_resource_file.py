@@ -6,10 +6,10 @@ from functools import cache
 import pytest
 import yaml
 
-from dpu_operator import plan as planning
 from dpu_operator.commands.files.resource_file import LIMIT, load_config
 from dpu_operator.commands.render import folder
 from dpu_operator.model.hosts_settings import HostsSettings
+from dpu_operator.plan import compose
 from dpu_shared.host_config import HostConfig
 from tests.unit.operator.commands.input_files import CONFIG, CRD, MINIMAL, file, refusal
 from tests.unit.operator.example_world import EXAMPLES, NOW, TREE, World
@@ -54,7 +54,7 @@ def test_objects_for_a_file_have_no_owner_references(tmp_path):
     infra = folder.infra_cluster(
         load_config(file(tmp_path, MINIMAL)), folder.load(EXAMPLES / "infra"), images={}, now=NOW
     )
-    made = planning.plan(infra, World().tenant, tree=TREE).desired
+    made = compose.plan(infra, World().tenant, tree=TREE).desired
     assert made
     assert not [obj for obj in made if "ownerReferences" in obj["metadata"]]
 

@@ -6,7 +6,6 @@ import shutil
 import pytest
 import yaml
 
-from dpu_operator import plan as planning
 from dpu_operator.commands.files import yaml_files
 from dpu_operator.commands.render import folder
 from dpu_operator.model.clusters import LinkState, Seen, TenantKey, Visibility
@@ -14,6 +13,7 @@ from dpu_operator.model.kinds import CONFIG_MAP, DAEMON_SET
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.credentials import read
 from dpu_operator.observe.related_images import related_images
+from dpu_operator.plan import compose
 from tests.unit.operator.commands.input_files import file, inspected, refusal
 from tests.unit.operator.example_world import EXAMPLES, NAMESPACE, NOW, TENANT_NAMESPACE, TREE, World
 from tests.unit.operator.hostile_kubeconfigs import MARK, b64, good, written
@@ -192,7 +192,7 @@ def test_node_with_empty_fields_is_accepted(tmp_path, field):
     infra = folder.infra_cluster(World().config, objects, images={}, now=NOW)
     tenant = folder.tenant_cluster(objects, namespace=TENANT_NAMESPACE)
     assert [node["metadata"]["name"] for node in (*infra.nodes, *tenant.nodes)] == ["dpu-0", "dpu-0"]
-    planning.plan(infra, tenant, tree=TREE)
+    compose.plan(infra, tenant, tree=TREE)
 
 
 def test_pool_with_empty_fields_is_accepted(tmp_path):
@@ -201,7 +201,7 @@ def test_pool_with_empty_fields_is_accepted(tmp_path):
     infra = folder.infra_cluster(World().config, folder.load(tmp_path), images={}, now=NOW)
     assert infra.pool.visibility is Visibility.PRESENT
     file(tmp_path, kind + "spec: null\n")
-    planning.plan(
+    compose.plan(
         folder.infra_cluster(World().config, folder.load(tmp_path), images={}, now=NOW), World().tenant, tree=TREE
     )
 
@@ -298,7 +298,7 @@ def test_saved_state_gives_the_same_plan(tmp_path):
     world.do(world.plan().steps[:4])
     again = folder.load(inspected(tmp_path, world.server.objects))
     replayed = folder.infra_cluster(world.config, again, images=world.infra().images, now=NOW)
-    assert planning.plan(replayed, world.tenant, tree=TREE) == world.plan()
+    assert compose.plan(replayed, world.tenant, tree=TREE) == world.plan()
 
 
 # the Secret with the kubeconfig

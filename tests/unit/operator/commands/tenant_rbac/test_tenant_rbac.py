@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from dpu_operator import plan as planning
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder
 from dpu_operator.commands.tenant_rbac import rbac_objects, tenant_rbac
@@ -17,6 +16,7 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.kinds import CONFIG_MAP, OVN_KUBE_CONFIG
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe.scope import REQUIRED
+from dpu_operator.plan import compose
 from dpu_operator.plan.tenant.topology import Topology
 from tests import libyaml as yaml
 from tests.unit.operator.api_server import ApiServer
@@ -71,7 +71,7 @@ def wanted(keys):
 
 def watched_objects(tenant):
     """Return the objects of this tenant that the plan watches."""
-    return {*REQUIRED, *planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).tenant_keys}
+    return {*REQUIRED, *compose.plan(World(tenant=tenant).infra(), tenant, tree=TREE).tenant_keys}
 
 
 @pytest.mark.parametrize(
@@ -296,7 +296,7 @@ def test_infra_failure_is_an_error_with_a_hint(capsys, error, expected):
 def test_granted_permissions_match_the_required_ones(capsys):
     """Compares what the plan requires of the pods' kubeconfig with what is granted to their account."""
     tenant = dataclasses.replace(with_identity(example_tenant()), credential=example_tenant().credential)
-    needed = planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).required_permissions
+    needed = compose.plan(World(tenant=tenant).infra(), tenant, tree=TREE).required_permissions
     assert needed is not None
     assert needed.impersonate
     arguments = [part for node in needed.nodes for part in ("--node", node)]
@@ -304,7 +304,7 @@ def test_granted_permissions_match_the_required_ones(capsys):
     assert {name for _, resource, name, _ in found if resource == "users"} == {
         f"system:node:{node}" for node in needed.nodes
     }
-    plain = planning.plan(World().infra(), example_tenant(), tree=TREE).required_permissions
+    plain = compose.plan(World().infra(), example_tenant(), tree=TREE).required_permissions
     assert plain is not None
     assert not plain.impersonate
 
@@ -321,7 +321,7 @@ def test_permissions_are_checked_once_a_host_is_prepared(labels, count):
     tenant = dataclasses.replace(with_identity(example_tenant()), credential=example_tenant().credential)
     nodes = tuple(node | {"metadata": node["metadata"] | {"labels": labels}} for node in tenant.nodes)
     tenant = dataclasses.replace(tenant, nodes=nodes)
-    needed = planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).required_permissions
+    needed = compose.plan(World(tenant=tenant).infra(), tenant, tree=TREE).required_permissions
     assert needed.nodes == ("dpu-host-0", "dpu-host-1", "dpu-host-2")[:count]
 
 

@@ -6,13 +6,13 @@ import functools
 import pytest
 
 from dpu_agent import cli as agent_cli
-from dpu_operator import plan as planning
 from dpu_operator.commands.render import folder
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.kinds import DAEMON_SET, MACHINE_CONFIG
 from dpu_operator.model.planned import Truth
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
+from dpu_operator.plan.removal import removal
 from dpu_shared import host_config
 from dpu_shared.host_config import HostConfig
 from tests.unit.operator.example_world import AGENT, GOOD, NOW, OPERAND, World, example_config, foreign
@@ -142,7 +142,7 @@ def test_non_dpu_nodes_get_no_privileged_pod(role):
 def test_deletion_does_not_wait():
     world = running()
     world.config["metadata"]["deletionTimestamp"] = "2026-05-20T12:00:00Z"
-    plan, waits_for = planning.removal(world.infra())
+    plan, waits_for = removal(world.infra())
     assert (plan.steps, waits_for) == ((), "")
     assert world.live(PODS)["metadata"]["ownerReferences"][0]["kind"] == "OVNKubeConfig"
 

@@ -11,9 +11,9 @@ from dpu_operator.model.fields import list_at
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import TAINTED_BY, UNSERVED_TAINT
 from dpu_operator.model.service import Claim
-from dpu_operator.plan import drained_removal
 from dpu_operator.plan.maintenance import cases, taints
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
+from dpu_operator.plan.removal import drained_removal
 from dpu_shared import node_report
 from tests.unit.exhaustive_cases import exhaustive_except
 from tests.unit.operator.plan.partial.fleet_events import CORDON, LONG_AGO, OUTAGE, SimulatedClusters, at, note

@@ -4,10 +4,10 @@ import dataclasses
 
 import pytest
 
-from dpu_operator import plan as planning
 from dpu_operator.model.clusters import UNSEEN_TENANT, TenantKey
 from dpu_operator.model.image_references import Lookup, LookupNeeded
 from dpu_operator.observe.systemd_tree import load_tree
+from dpu_operator.plan import compose
 from dpu_operator.plan.ovnkube.image import lookups_for
 from dpu_operator.plan.ovnkube.image_lookups import DEFAULT_RELEASES, pending, release_images, same_release
 from tests.unit.operator.plan.plan_inputs import (
@@ -23,7 +23,7 @@ DIGEST = "sha256:" + "0a" * 32
 
 
 def needed(infra, tenant=None):
-    return planning.plan(infra, tenant or example_tenant(), tree=load_tree({})).lookups_needed
+    return compose.plan(infra, tenant or example_tenant(), tree=load_tree({})).lookups_needed
 
 
 def test_plan_lists_only_the_lookups_it_needs():

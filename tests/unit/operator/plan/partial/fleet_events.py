@@ -14,13 +14,14 @@ from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Apply, Patch
 from dpu_operator.model.pod_waits import FinishedPod, StuckPod
-from dpu_operator.plan import full_plan, partial_plan, plan
+from dpu_operator.plan.compose import plan
 from dpu_operator.plan.delivery import agent_daemonset
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.plan.maintenance import cases, gate, reboots, taints
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
+from dpu_operator.plan.partial.replan import full_plan, partial_plan
 from dpu_operator.plan.reports import is_recent
 from dpu_shared import node_report
 from tests.unit.operator.example_world import IMAGE, OPERAND, TREE

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dpu_operator.plan import partial_plan
+from dpu_operator.plan.partial.replan import partial_plan
 from dpu_shared import node_report
 from tests.unit.exhaustive_cases import exhaustive_except
 from tests.unit.operator.example_world import TREE, config_map, foreign
