@@ -4,6 +4,7 @@ import asyncio
 import dataclasses
 import datetime as dt
 from collections.abc import Callable, Sequence
+from typing import TypeVar
 
 from dpu_operator.commands.status import dpu_pods
 from dpu_operator.commands.status.plan.releases import has_earlier_pods
@@ -48,6 +49,7 @@ HEALTH_KEYS = (
 """The tenant objects on which the health records depend. The others matter only for what the operator renders."""
 
 Both = tuple[InfraCluster, TenantCluster]
+Result = TypeVar("Result")
 
 
 class NoResourceError(UserError):
@@ -58,17 +60,24 @@ class NoResourceError(UserError):
         super().__init__(f"There is no OVNKubeConfig {where}.", "`kubectl get okc -A` lists them.")
 
 
-async def observe(
+async def observe(cluster: Cluster, *, tenant: str = "", keys: Sequence[TenantKey] = HEALTH_KEYS) -> list[Both]:
+    """Like `evaluate_each`, but return the snapshots themselves."""
+    return await evaluate_each(cluster, lambda infra, found: (infra, found), tenant=tenant, keys=keys)
+
+
+async def evaluate_each(
     cluster: Cluster,
+    evaluate: Callable[[InfraCluster, TenantCluster], Result],
     *,
     tenant: str = "",
     keys: Sequence[TenantKey] = HEALTH_KEYS,
     progress: Callable[[Sequence[str]], None] = lambda _: None,
-) -> list[Both]:
-    """Return a snapshot of both clusters for each OVNKubeConfig, by name. An unreachable tenant is part of the result.
+) -> list[Result]:
+    """Return a result for each OVNKubeConfig, sorted by name. One with an unreachable tenant is evaluated too.
 
     Args:
         cluster: the infra API server.
+        evaluate: called with a resource's snapshot of both clusters, while the API servers work on the next ones.
         tenant: selects the resources of one namespace, or one resource as `<namespace>/<name>`.
         keys: the objects to read in each tenant.
         progress: called with the resources that are still being read.
@@ -95,16 +104,16 @@ async def observe(
     # With many tenants, the TLS handshakes for parallel requests would take longer than the requests.
     at_once = max(AT_ONCE // max(len(configs), 1), 1)
 
-    async def both(config: Obj) -> Both:
+    async def result_of(config: Obj) -> Result:
         async with slots:
             infra = await _infra(cluster, shared, config, now, at_once=at_once)
             found = await _tenant(cluster, infra, keys, at_once=at_once)
         pending.remove(infra.owner)
         progress(pending)
-        return infra, found
+        return evaluate(infra, found)
 
     progress(pending)
-    return await asyncio.gather(*map(both, configs.values()))
+    return await asyncio.gather(*map(result_of, configs.values()))
 
 
 async def _infra(cluster: Cluster, shared: Source, config: Obj, now: dt.datetime, *, at_once: int) -> InfraCluster:

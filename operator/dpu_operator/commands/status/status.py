@@ -105,10 +105,9 @@ async def read_tenants(cluster: Cluster, tenant: str = "", *, shows_progress: bo
     progress(["the infra cluster"])
     try:
         with user_errors(cluster.access, "list nodes and ovnkubeconfigs"):
-            found = await fleet_reader.observe(cluster, tenant=tenant, progress=progress)
+            return await fleet_reader.evaluate_each(cluster, observe, tenant=tenant, progress=progress)
     finally:
         progress([])
-    return [observe(*both) for both in found]
 
 
 def _document(tenants: Iterable[TenantStatus], shown: Iterable[tuple[TenantStatus, Health]]) -> dict[str, Any]:
