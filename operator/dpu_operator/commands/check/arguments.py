@@ -5,9 +5,7 @@ import re
 
 from dpu_operator.commands.check.options import CheckOptions
 from dpu_operator.commands.common.arguments import Commands, add_command, add_infra_cluster, add_output, bind, non_empty
-
-_TENANT_NAMESPACE = "openshift-ovn-kubernetes"
-"""The default, also used if the option is empty, because an empty namespace would mean all namespaces."""
+from dpu_operator.model.spec import DEFAULT_TENANT_NAMESPACE
 
 _EPILOG = """\
 With -f, it checks the prerequisites of that OVNKubeConfig in both clusters; the resource need not exist yet. Each line
@@ -61,7 +59,7 @@ def add(commands: Commands) -> None:
     )  # fmt: skip
     add_infra_cluster(command, alias="--infra")
     command.add_argument(
-        "--tenant-namespace", metavar="NAME", default=_TENANT_NAMESPACE, type=lambda text: text or _TENANT_NAMESPACE,
+        "--tenant-namespace", metavar="NAME", default=DEFAULT_TENANT_NAMESPACE, type=_namespace,
         help="the namespace of OVN-Kubernetes in the tenant; default: %(default)s",
     )  # fmt: skip
     command.add_argument(
@@ -70,6 +68,11 @@ def add(commands: Commands) -> None:
     )  # fmt: skip
     add_output(command, "text", "json")
     bind(command, CheckOptions, _run)
+
+
+def _namespace(text: str) -> str:
+    """Replace an empty value with the default, because it would mean all namespaces."""
+    return text or DEFAULT_TENANT_NAMESPACE
 
 
 def _release(text: str) -> str:
