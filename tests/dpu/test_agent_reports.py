@@ -160,7 +160,7 @@ def test_card_telemetry_reaches_the_node(vm, infra):
 
 def test_held_step_runs_once_host_is_drained(vm, infra):
     configure(vm)
-    vm.sh("ovs-vsctl del-port br-ex c1pf0hpf -- add-br somebodys -- add-port somebodys c1pf0hpf")
+    vm.sh("ovs-vsctl del-port br-ex c1pf0hpf -- add-br br-other -- add-port br-other c1pf0hpf")
     quick_start(vm)
     assert reported(infra, State.BLOCKED).waits_for is Disruption.LINK_FLAP
     drained = {node_report.HOST_DRAINED: vm.boot_id()}
@@ -170,5 +170,5 @@ def test_held_step_runs_once_host_is_drained(vm, infra):
     assert reported(infra, State.READY).waits_for is Disruption.NONE
     assert ports(vm) == ["c1pf0hpf", "p0"]
     stop(vm)
-    vm.sh("ovs-vsctl del-br somebodys; ip link set p0 mtu 1500")
+    vm.sh("ovs-vsctl del-br br-other; ip link set p0 mtu 1500")
     configure(vm, disruption=Disruption.LINK_FLAP)

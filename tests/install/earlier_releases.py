@@ -62,7 +62,7 @@ class Agents:
         self.reboots = []
         """The DPU and its host's workloads, for each reboot."""
         self.report_boot_times = False
-        """Whether the operator can tell which pods are older than a DPU's boot. `recreatePods` needs that."""
+        """Whether the operator can detect which pods are older than a DPU's boot. `recreatePods` needs that."""
 
     def __enter__(self):
         self._thread.start()

@@ -59,7 +59,7 @@ def loopback_only(monkeypatch):
 @pytest.fixture(scope="session")
 def certificates():
     authority = Authority.make("tenant")
-    client = authority.client("somebody", lifetime=dt.timedelta(days=1))
+    client = authority.client("test-user", lifetime=dt.timedelta(days=1))
     return Certificates(authority, authority.server(), Authority.make("other"), client)
 
 

@@ -172,7 +172,7 @@ async def test_client_certificate_is_sent_and_leaves_no_file(server, certificate
     )
     async with Cluster(access, request_timeout=60) as cluster:
         await cluster.version()
-    assert seen == [((("commonName", "somebody"),),)]
+    assert seen == [((("commonName", "test-user"),),)]
     assert authorizations(server) == [""]
     nameless = Access(server=access.server, ca_pem=access.ca_pem, token=TOKEN)
     async with Cluster(nameless, request_timeout=60) as cluster:

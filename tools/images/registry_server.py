@@ -30,7 +30,7 @@ from tools.lab.cluster.pki import Authority, Pair
 from tools.programs import debs, ports, processes, workstation
 from tools.programs.ovs_server import until
 
-USER = "somebody"
+USER = "test-user"
 PASSWORD = "correct horse"
 _HASHED = "$2b$05$abcdefghijklmnopqrstuuHNbAKRhpaujgo33bRWs.NLUTJO3lOy2"
 """The password as hashed by `htpasswd -B`."""

@@ -30,7 +30,7 @@ SETTLE = 15.0
 """Seconds after a change until the operator counts as at rest."""
 HOSTS_POOL = "dpu-host"
 USER = "dpu-bench-administrator"
-"""The user that runs the commands in both clusters, so that the audit logs tell its requests apart."""
+"""The user that runs the commands in both clusters, so that the audit logs identify its requests."""
 
 Raw = dict[str, Any]
 

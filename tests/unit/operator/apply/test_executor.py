@@ -128,7 +128,7 @@ async def test_immutable_object_is_deleted_by_uid_and_recreated():
     assert [verb for verb, _, _ in server.writes] == ["delete", "apply"]
     assert server.objects[CERT]["metadata"]["uid"] != uid
     another = Run(ApiServer([object_for(CERT)]))
-    assert len(await another(step(CERT, replaces=True, recreate=True, uid="somebody-else's"))) == 1
+    assert len(await another(step(CERT, replaces=True, recreate=True, uid="another-uid"))) == 1
     assert [verb for verb, _, _ in another.server.writes] == ["delete"], "nothing is written after the rejected write"
     assert CERT in another.server.objects
 

@@ -66,7 +66,7 @@ def test_pod_recognizes_its_deployment():
 
 
 def test_unknown_identity_is_shown_verbatim():
-    assert "somebody else" in str(Process.named("somebody else"))
+    assert "another program" in str(Process.named("another program"))
 
 
 def test_a_pod_knows_its_namespace(tmp_path, monkeypatch):
