@@ -6,5 +6,5 @@ same errors, console output, log format, kubeconfig parsing and TLS settings. Th
 opens no network connections.
 """
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 """The only source of the version. The packages and images read it, and `make bundle` copies it to chart and bundle."""

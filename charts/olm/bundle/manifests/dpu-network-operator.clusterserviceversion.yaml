@@ -1,7 +1,7 @@
 apiVersion: operators.coreos.com/v1alpha1
 kind: ClusterServiceVersion
 metadata:
-  name: dpu-network-operator.v0.4.0
+  name: dpu-network-operator.v0.5.0
   namespace: placeholder
   annotations:
     capabilities: Seamless Upgrades
@@ -35,7 +35,7 @@ metadata:
        }
       ]
     containerImage: registry.example.com/dpu-network-operator/dpu-operator@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    olm.skipRange: <0.4.0
+    olm.skipRange: <0.5.0
     operators.openshift.io/must-gather-image: registry.example.com/dpu-network-operator/dpu-operator@sha256:0000000000000000000000000000000000000000000000000000000000000000
     operatorframework.io/suggested-namespace: dpu-network-operator
     operatorframework.io/suggested-namespace-template: '{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "dpu-network-operator",
@@ -344,7 +344,7 @@ spec:
       - path: image
         displayName: Image on the DPUs
         description: image is the ovnkube image that the DPUs run.
-  version: 0.4.0
+  version: 0.5.0
   minKubeVersion: 1.25.0
   icon:
   - base64data: PHN2ZyB4bWxucz0iaHR0cDovL3d3dy53My5vcmcvMjAwMC9zdmciIHZpZXdCb3g9IjAgMCA2NCA2NCIgZmlsbD0ibm9uZSIgc3Ryb2tlPSIjMmY4NTVhIiBzdHJva2Utd2lkdGg9IjQiIHN0cm9rZS1saW5lam9pbj0icm91bmQiIHN0cm9rZS1saW5lY2FwPSJyb3VuZCI+CiAgPHJlY3QgeD0iNiIgeT0iMTQiIHdpZHRoPSI1MiIgaGVpZ2h0PSIzMCIgcng9IjQiIGZpbGw9IiNmMGZmZjQiLz4KICA8cmVjdCB4PSIyNCIgeT0iMjEiIHdpZHRoPSIxNiIgaGVpZ2h0PSIxNiIgcng9IjIiIGZpbGw9IiM5YWU2YjQiLz4KICA8cGF0aCBkPSJNNiAyOWgxOE00MCAyOWgxOE0xNCA0NHY4TTI0IDQ0djhNMzQgNDR2OCIvPgo8L3N2Zz4K

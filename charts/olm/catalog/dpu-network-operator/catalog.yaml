@@ -10,12 +10,12 @@ schema: olm.channel
 package: dpu-network-operator
 name: candidate
 entries:
-- name: dpu-network-operator.v0.4.0
-  skipRange: <0.4.0
+- name: dpu-network-operator.v0.5.0
+  skipRange: <0.5.0
 ---
 schema: olm.bundle
 package: dpu-network-operator
-name: dpu-network-operator.v0.4.0
+name: dpu-network-operator.v0.5.0
 image: registry.example.com/dpu-network-operator/bundle@sha256:0000000000000000000000000000000000000000000000000000000000000000
 properties:
 - type: olm.gvk
@@ -26,7 +26,7 @@ properties:
 - type: olm.package
   value:
     packageName: dpu-network-operator
-    version: 0.4.0
+    version: 0.5.0
 - type: olm.csv.metadata
   value:
     annotations:
@@ -61,7 +61,7 @@ properties:
          }
         ]
       containerImage: registry.example.com/dpu-network-operator/dpu-operator@sha256:0000000000000000000000000000000000000000000000000000000000000000
-      olm.skipRange: <0.4.0
+      olm.skipRange: <0.5.0
       operators.openshift.io/must-gather-image: registry.example.com/dpu-network-operator/dpu-operator@sha256:0000000000000000000000000000000000000000000000000000000000000000
       operatorframework.io/suggested-namespace: dpu-network-operator
       operatorframework.io/suggested-namespace-template: '{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "dpu-network-operator",
