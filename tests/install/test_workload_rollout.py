@@ -6,6 +6,7 @@ from contextlib import contextmanager
 import pytest
 import yaml
 
+from dpu_operator.hosts.operator_checks import LONGEST_RECHECK
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.cluster.agent_reports import report
@@ -79,15 +80,17 @@ def test_workload_keeps_its_budget_and_reaches_every_host(stage, reader):
         report(stage, dpu, State.REBOOT_REQUIRED, waits_for=Disruption.LINK_FLAP, host_pf_macs=macs[dpu])
 
     with available_replicas(stage) as counts, ThreadPoolExecutor(len(DPUS)) as agents:
-        changes = [
-            agents.submit(apply_change_when_permitted, stage, dpu, host, host_pf_macs=macs[dpu])
-            for dpu, host in zip(DPUS, HOSTS, strict=True)
-        ]
         shell.run(f"dpu-operator hosts workload {SHOP}/deployment/web --tenant-kubeconfig tenant-admin.kubeconfig")
         page = Reader(shell, pages=("serve-hosts.md",))
         for step in ("patch sriovoperatorconfig", "hosts manifests", "apply --server-side"):
             page.run_block(step)
-        page.run_block("kubectl wait", **{"12h": "8m"})
+        # Here spec.hosts is older than the consent, so the status has a failed check until the operator repeats it.
+        stage.wait_condition("HostsRolledOut", "False", reason="HandingOver", timeout=LONGEST_RECHECK + 60)
+        changes = [
+            agents.submit(apply_change_when_permitted, stage, dpu, host, host_pf_macs=macs[dpu])
+            for dpu, host in zip(DPUS, HOSTS, strict=True)
+        ]
+        page.run_block("--wait", **{"12h": "8m"})
     for each in changes:
         each.result()
     stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready")
