@@ -21,6 +21,8 @@ from dpu_shared.errors import UserError
 PACE = 2.0
 """Seconds between two observations."""
 _WAITING = "Waiting. Ctrl-C stops only this command, not the operator."
+_NEXT_STEP = "Fix the cause above, and run this command again. The operator can take two minutes to notice a fix."
+"""It has no watch for some causes, such as a missing permission."""
 
 Display = Callable[[Sequence[TenantStatus], str, str], None]
 """Shows the tenants, the elapsed time, and why the infra cluster can't be read now, if that is so."""
@@ -153,7 +155,7 @@ def _conclude(waiter: _Waiter, code: int, *, has_summary: bool) -> None:
     if code == 0:
         lines = [f"Ready after {waiter.elapsed}." if waiter.tenants else "The OVNKubeConfig has been deleted."]
     elif code == 3:
-        lines = [f"error: Action is required for {names}.", "Fix the cause above, and run this command again."]
+        lines = [f"error: Action is required for {names}.", _NEXT_STEP]
     else:
         cause = waiter.read_error or (f"Not ready: {names}." if names else "The infra cluster has not responded.")
         lines = [f"error: Timed out after {waiter.elapsed}. {cause}", "The timeout does not stop the operator."]

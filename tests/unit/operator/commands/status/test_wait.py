@@ -95,9 +95,10 @@ async def test_blocker_ends_the_wait_despite_other_work(site, capsys, cause):
     updating(site)
     BLOCKERS[cause](site)
     assert await start(timeout=10) == 3
-    *_, reported, error, _ = capsys.readouterr().err.splitlines()
+    *_, reported, error, next_step = capsys.readouterr().err.splitlines()
     assert cause in reported
     assert error == "error: Action is required for tenant-1/cluster."
+    assert "two minutes to notice a fix" in next_step
 
 
 @pytest.mark.parametrize("cause", LAST_PROBLEMS)
