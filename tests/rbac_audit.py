@@ -74,8 +74,7 @@ _UNSEEN_FOR_HOSTS = {
         ": watch machineosconfigs.machineconfiguration.openshift.io",
         ": watch nodenetworkconfigurationpolicies.nmstate.io",
     ),
-    "only if a verification's pod does not start or its policy is rejected, which the tests try as a command": (
-        ": list events",
+    "only if a verification's policy is rejected, which the tests try as a command": (
         ": list baselineadminnetworkpolicies.policy.networking.k8s.io",
     ),
     "only for tenants from 4.23 on, whose hosts the cluster tests prepare as a command": (
