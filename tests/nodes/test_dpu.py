@@ -6,6 +6,11 @@ from contextlib import closing
 
 import pytest
 
+from dpu_operator.kube import output
+from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.model.kinds import NODE, POD
+from dpu_operator.model.objects import Ref
 from tests.nodes.agent_standin import HOST_OFF
 from tests.nodes.node_images import OVNKUBE_FAULT
 from tests.nodes.node_site import DPU, HOST, SPACE, containers
@@ -98,6 +103,18 @@ def test_installation_is_ready(site):
     assert [pod["spec"]["nodeName"] for pod in site.operator_pods()] == ["infra-0"]
     checked = site.shell.run("dpu-operator check -f tenant-1.yaml")
     assert {line.split()[0] for line in checked.splitlines()} == {"ok"}, checked
+
+
+async def test_kubelet_serves_commands_and_logs(site, dpu):
+    (pod,) = site.pods("ovnkube-node")
+    ref = Ref(POD, SPACE, name_of(pod))
+    limits = output.OutputLimits()
+    dpu.sh("echo started > /var/log/example")  # only OpenShift's kubelet serves the journal on this route
+    async with Cluster(admin_access(str(site.lab.infra.direct_kubeconfig))) as infra:
+        async with await infra.output(Ref(NODE, None, DPU), "proxy/logs/example", "") as response:
+            assert await response.read() == b"started\n"
+        assert await output.run(infra, ref, OVNKUBE, ("echo", "hello"), limits) == b"hello\n"
+        assert await output.container_log(infra, ref, OVNKUBE, limits)
 
 
 def test_drain_waits_until_the_host_is_empty(site, workload):

@@ -51,11 +51,16 @@ async def test_interrupted_log_is_kept_unless_it_is_empty(server, cluster):
         await output.container_log(cluster, HERE, "nbdb", OutputLimits())
 
 
+def accepts_any_type(request):
+    """A kubelet's routes declare no media type, so only this one matches (kubernetes, pkg/kubelet/server/server.go)."""
+    return "*/*" in request.headers["accept"]
+
+
 async def kubelet(exchange):
     """Imitates OpenShift's kubelet, including its errors and its response for a unit without a journal."""
     query = exchange.request.query
     units = [query[name] for name in ("unit", "query") if name in query]
-    if "since" in query and "sinceTime" in query:
+    if not accepts_any_type(exchange.request) or ("since" in query and "sinceTime" in query):
         await exchange.respond(406, b"refused", content_type="text/plain")
     elif units == ["dpu-agent"]:
         await lines(exchange)
@@ -70,6 +75,14 @@ async def test_unit_log_is_read_from_openshifts_kubelet(server, cluster, since):
     assert await output.unit_log(cluster, "dpu-0", "dpu-agent", OutputLimits(since=since)) == LINES
     assert await output.unit_log(cluster, "dpu-0", "dpu-agent-boot", OutputLimits(since=since)) == b""
     assert {request.path for request in server.requests} == {"/api/v1/nodes/dpu-0/proxy/logs/journal"}
+
+
+async def test_command_accepts_the_response_of_a_kubelet(server, cluster):
+    """From Kubernetes 1.36 on, the API server passes the WebSocket's headers on to it."""
+    server.on_list.append(refusing(403, "Forbidden"))
+    with pytest.raises(ApiError):
+        await output.run(cluster, HERE, "nbdb", ("true",), OutputLimits())
+    assert accepts_any_type(server.requests[0])
 
 
 async def test_rejected_command_omits_the_credential(server, cluster):

@@ -46,6 +46,8 @@ from dpu_operator.model.objects import FIELD_MANAGER, Ref
 __all__ = ["ApiError", "Cluster", "ClusterError", "Unreachable"]
 
 JSON = "application/json"
+_JSON_OR_ANY = f"{JSON}, */*"
+"""For requests that may be passed on to a kubelet, which responds with HTTP 406 unless any type is accepted."""
 APPLY_PATCH = "application/apply-patch+yaml"  # JSON is YAML
 MERGE_PATCH = "application/merge-patch+json"
 STRATEGIC_PATCH = "application/strategic-merge-patch+json"
@@ -307,7 +309,7 @@ class Cluster:
             + f"&resourceVersion={quote(resource_version, safe='')}"
         )
         path = paths.path(kind, namespace, None)
-        response = await self._open(path, query)
+        response = await self._open(path, query, accept=JSON)
         self._watched.add(response)
         return Stream(
             response,
@@ -318,7 +320,8 @@ class Cluster:
 
     async def output(self, ref: Ref, subresource: str, query: str) -> aiohttp.ClientResponse:
         """Open a streaming response that is not an object, such as a log. The caller must close it."""
-        return await self._open(f"{paths.path(ref.kind, ref.namespace, ref.name)}/{subresource}", query)
+        path = f"{paths.path(ref.kind, ref.namespace, ref.name)}/{subresource}"
+        return await self._open(path, query, accept=_JSON_OR_ANY)
 
     async def socket(
         self, ref: Ref, subresource: str, query: str, *, protocols: tuple[str, ...]
@@ -328,7 +331,7 @@ class Cluster:
         return await send_with_retries(self.access, lambda: self._socket_once(url, protocols))
 
     async def _socket_once(self, url: URL, protocols: tuple[str, ...]) -> aiohttp.ClientWebSocketResponse:
-        headers = self._headers()
+        headers = self._headers(_JSON_OR_ANY)
         try:
             async with asyncio.timeout(self.request_timeout):
                 try:
@@ -336,7 +339,7 @@ class Cluster:
                 except aiohttp.WSServerHandshakeError as error:
                     if error.status != 401 or not self._token.renewed(headers.get("Authorization", "")):
                         raise
-                return await self._connect_websocket(url, self._headers(), protocols)
+                return await self._connect_websocket(url, self._headers(_JSON_OR_ANY), protocols)
         except aiohttp.WSServerHandshakeError as error:  # it does not keep the response body
             failure: ClusterError = ApiError(
                 error.status,
@@ -397,13 +400,13 @@ class Cluster:
             body = await read_body(response.content, meter)
         return Response(response.status, response.reason or "", response.headers, body)
 
-    async def _open(self, path: str, query: str) -> aiohttp.ClientResponse:
-        return await send_with_retries(self.access, lambda: self._open_once(self._url(path, query)))
+    async def _open(self, path: str, query: str, *, accept: str) -> aiohttp.ClientResponse:
+        return await send_with_retries(self.access, lambda: self._open_once(self._url(path, query), accept))
 
-    async def _open_once(self, url: URL) -> aiohttp.ClientResponse:
+    async def _open_once(self, url: URL, accept: str) -> aiohttp.ClientResponse:
         try:
             async with asyncio.timeout(self.request_timeout):
-                response = await self._request("GET", url, None, JSON, self._watch_timeout)
+                response = await self._request("GET", url, None, accept, self._watch_timeout)
                 if response.status == 200:
                     return response
                 async with response:
@@ -452,8 +455,8 @@ class Cluster:
         self._clock.note(response.headers.get("Date", ""))
         return response, headers.get("Authorization", "")
 
-    def _headers(self) -> CIMultiDict[str]:
-        headers = CIMultiDict({"Accept": JSON, "Accept-Encoding": "identity", "User-Agent": USER_AGENT})
+    def _headers(self, accept: str = JSON) -> CIMultiDict[str]:
+        headers = CIMultiDict({"Accept": accept, "Accept-Encoding": "identity", "User-Agent": USER_AGENT})
         headers.update(self._token.header())
         headers.extend(self.access.impersonation_headers)
         return headers
