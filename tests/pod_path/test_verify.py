@@ -1,13 +1,14 @@
 """`dpu-operator verify` beside a real ovnkube: it passes after a hand-over, and names each silent failure."""
 
 import json
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
 
 from dpu_operator.hosts.verify import offload, probe_objects
-from tests.nodes.node_site import DPU, HOST, SPACE
+from tests.nodes.node_site import HOST, SPACE
 from tests.ovn.probe_pods import name_server
 from tests.pod_path.lab import traffic
 from tests.pod_path.lab.machines import NAME_SERVER
@@ -15,8 +16,8 @@ from tests.pod_path.lab.pod_path_site import opened
 from tests.pod_path.lab.traffic import ON_HOST, ON_WORKER
 from tests.pod_path.lab.workloads import SHOP
 from tools.lab.hosts import sriov_operator
-from tools.lab.nodes.network import ip
 from tools.lab.stage import CONFIG
+from tools.programs import workstation
 from tools.programs.waiting import eventually
 
 pytestmark = pytest.mark.timeout(1800)
@@ -25,6 +26,7 @@ pytestmark = pytest.mark.timeout(1800)
 @pytest.fixture
 def site(tmp_path):
     """A new site, in which the worker's pod also is the name server."""
+    workstation.require({"nft": "nftables"})
     with opened(tmp_path) as running:
         traffic.check(running, "before the hand-over")
         spec = {"clusterIP": NAME_SERVER, "selector": {"app": ON_WORKER}, "ports": [{"port": 53, "protocol": "UDP"}]}
@@ -41,6 +43,7 @@ def failed_checks(site):
     (host,) = json.loads(done.stdout)["hosts"]
     failed = {each["check"]: each["message"] for each in host["checks"] if each["outcome"] == "failed"}
     assert "pods" not in failed, site.describe()
+    assert "can't be read" not in done.stdout, "the command must reach the DPU's flows"
     assert done.returncode == (3 if failed else 0)
     wait_for_cleanup(site)
     return failed
@@ -95,11 +98,13 @@ def default_deny(site):
 
 
 def small_mtu(site):
-    ip(f"link set {DPU} mtu 1400")
+    """Drop only the tunnels' large packets. A small MTU on the link would also cut off the host's kubelet."""
+    chain = "type filter hook forward priority 0; udp dport 6081 ip length > 1400 drop;"
+    subprocess.run(["nft", f"table ip small_mtu {{ chain forward {{ {chain} }}; }}"], check=True)
     failed = failed_checks(site)
     assert failed.keys() == {"MTU"}
     assert "but the pods' MTU is 1400" in failed["MTU"]
-    ip(f"link set {DPU} mtu 1500")
+    subprocess.run(["nft", "delete table ip small_mtu"], check=True)
 
 
 def stale_chassis(site):
