@@ -285,17 +285,20 @@ class Simulation:
             )
             self.freed.discard(step.ref.name)
             return
-        unavailable = {
-            host
-            for dpu in DPUS
-            if _is_away(now := self.tenant.objects[Ref(NODE, None, host := host_name(dpu))])
-            and (dpu in self.members or HELD_FOR in now["metadata"]["annotations"])
-            and _is_away(self.known[1][Ref(NODE, None, host)])
-        }
+        unavailable = {host_name(dpu) for dpu in DPUS if self._counts_as_unavailable(dpu)}
         if is_ready(self.tenant.objects[step.ref]):
             assert len(unavailable - {step.ref.name}) < self.most, (
                 f"{step.ref.name} is drained while {unavailable} are unavailable"
             )
+
+    def _counts_as_unavailable(self, dpu):
+        """Return whether a DPU's host uses up the budget. A released node with its own network does not."""
+        ref = Ref(NODE, None, host_name(dpu))
+        host = self.tenant.objects[ref]
+        if not (_is_away(host) and _is_away(self.known[1][ref])):
+            return False
+        depends_on_dpu = dpu in self.members and DPU_HOST_LABEL in host["metadata"]["labels"]
+        return depends_on_dpu or HELD_FOR in host["metadata"]["annotations"]
 
     # Draining DPUs
 

@@ -61,6 +61,12 @@ def test_hosts_stay_connected_during_deletion(most, late, events, begins, helped
     end(Simulation(most=most, late=late), [*events[:begins], ("delete", DPUS[0], 0), *events[begins:]])
 
 
+def test_cordoned_node_with_its_own_network_delays_no_drain():
+    world = Simulation(most=1)
+    end(world, [("delete", DPUS[0], 0), ("administrator", DPUS[0], 0)])
+    assert world.cordoned == {"host-0"}
+
+
 CUTS_OFF = {
     "uncordoned between its drain and its reboot": [
         *[("drain", 1)] * 3,
