@@ -18,7 +18,7 @@ from tools.lab.kubelets import faults
 from tools.lab.kubelets.simulated_nodes import DPU_TAINT
 from tools.lab.lab import DPUS
 from tools.lab.tenant.tenant import NAMESPACE
-from tools.programs import binaries, directories, ports, processes
+from tools.programs import binaries, directories, ports, processes, workstation
 from tools.programs.waiting import eventually
 
 
@@ -278,6 +278,22 @@ def test_concurrent_runs_get_different_ports(monkeypatch):
         other.communicate()
     assert len(theirs) == len(ours) == 10
     assert not theirs & ours
+
+
+def test_port_is_given_once_across_networks():
+    """Each site of real nodes moves the test's thread into a new network namespace."""
+    code = """
+import ctypes, random
+from pyroute2 import netns
+from tools.programs import ports
+for _ in range(2):
+    assert ctypes.CDLL(None).unshare(netns.CLONE_NEWNET) == 0
+    random.seed(0)
+    print(ports.free_port())
+"""
+    command = [*workstation.unshare("--net"), sys.executable, "-c", code]
+    first, second = subprocess.check_output(command, cwd=directories.REPOSITORY).split()
+    assert first != second
 
 
 def test_orphaned_command_is_not_started(tmp_path):

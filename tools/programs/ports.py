@@ -46,6 +46,8 @@ def free_port() -> int:
     with _lock:
         for _ in range(200):
             port = random.randint(_LOWEST, _HIGHEST)
+            if port in _given:
+                continue  # its mark may be in another network namespace, where `bind` does not see it
             mark = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
             try:
                 mark.bind(f"\0dpu-lab-port-{port}")
