@@ -36,10 +36,9 @@ def link_indexes():
     return {name: index for index, name in socket.if_nameindex()}
 
 
-def plug(node, name, *, wire, bridge, mac=""):
+def plug(node, name, *, wire, bridge, settings=""):
     """Give a node an interface whose other end, `wire`, is a port of a bridge in the lab's network."""
-    address = f"address {mac}" if mac else ""
-    peer = f"name {name} {address} netns {node.pid}"
+    peer = f"name {name} {settings} netns {node.pid}"
     ip(f"link add {wire} index {next(_WIRE_INDEXES)} master {bridge} type veth peer {peer}")
     disable_offload(wire)
     ip(f"link set {wire} up")
@@ -78,7 +77,7 @@ class Card:
             for name in ("sriov_totalvfs", "sriov_numvfs"):
                 (device / name).write_text(f"{len(FUNCTIONS)}\n")
             _add_netdev(sysfs, _PORT_ADDRESS, PORT)
-            plug(node, PORT, wire="pf-host", bridge="pf", mac=PORT_MAC)
+            plug(node, PORT, wire="pf-host", bridge="pf", settings=f"address {PORT_MAC}")
             self._host = node
 
     def detach_dpu(self):
@@ -100,9 +99,8 @@ class Card:
                 return
             _write_functions(self._host.path(SYSFS))
             for index in range(len(FUNCTIONS)):
-                plug(self._dpu, f"pf0vf{index}", wire=f"vf{index}-dpu", bridge=f"vf{index}")
-            # Open vSwitch in user space would set this by writing all flags, and could undo ovnkube's `up`.
-            ip(*(f"link set pf0vf{index} promisc on" for index in range(len(FUNCTIONS))), pid=self._dpu.pid)
+                # Open vSwitch in user space would set `promisc` by writing all flags, and could undo ovnkube's `up`.
+                plug(self._dpu, f"pf0vf{index}", wire=f"vf{index}-dpu", bridge=f"vf{index}", settings="promisc on")
             self.has_functions = True
         self.follow_host()
 
