@@ -116,22 +116,35 @@ class Card:
             self._show_names()
 
     def follow_dpu(self):
-        """Reopen the port of a netdev that has returned under its name, as the kernel datapath does.
-
-        The datapath in user space keeps its socket on the earlier netdev, and the port looks healthy.
-        """
+        """Do what the DPU's kernel does for the representors that ovnkube has renamed."""
         with self._lock:
             if self._dpu is None:
                 return
             for name in _MANAGEMENT_PORTS:
                 try:
-                    index = self._dpu.path(f"/sys/{NETDEVS}/{name}/ifindex").read_text()
+                    wire_index = int(self._dpu.path(f"/sys/{NETDEVS}/{name}/iflink").read_text())
+                    wire = socket.if_indextoname(wire_index)
                 except OSError:
                     continue
-                if self._indexes_on_dpu.setdefault(name, index) != index:
-                    for kind in ("closed", "system"):
-                        self._dpu.vsctl(f"--if-exists set Interface {name} type={kind}")
-                    self._indexes_on_dpu[name] = index
+                self._show_function(name, wire.removesuffix("-dpu"))
+                self._reopen_if_replaced(name, wire_index)
+
+    def _show_function(self, name, function):
+        """The kubelet allocates the management functions in any order, so a name does not determine its function."""
+        netdev = self._dpu.path(SYSFS) / DEVICES / F0 / "net" / name
+        # ovnkube must never read an empty file.
+        (netdev / "new").write_text(f"c1pf0{function}\n")
+        (netdev / "new").replace(netdev / "phys_port_name")
+
+    def _reopen_if_replaced(self, name, wire_index):
+        """Reopen the port of a netdev that has returned under its name, as the kernel datapath does.
+
+        The datapath in user space keeps its socket on the earlier netdev, and the port looks healthy.
+        """
+        if self._indexes_on_dpu.setdefault(name, wire_index) != wire_index:
+            for kind in ("closed", "system"):
+                self._dpu.vsctl(f"--if-exists set Interface {name} type={kind}")
+            self._indexes_on_dpu[name] = wire_index
 
     def _show_names(self):
         sysfs = self._host.path(SYSFS)
