@@ -12,7 +12,7 @@ import pytest
 from dpu_agent.model.observation import OWNER
 from dpu_agent.model.port_number import HOST_OFPORT_KEY
 from tests.dpu.matrix.tenants import RealTenant, StandInTenant
-from tests.dpu.matrix.traffic_site import Site
+from tests.dpu.matrix.traffic_site import OVNKUBE, Site
 from tools.virtual_dpu import dpu
 from tools.virtual_dpu.dpu import HOST_PORT
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, WIRE_ADDRESS
@@ -132,11 +132,18 @@ def gateway_changed(site):
         ip route replace default via {site.gateway}""")
 
 
+def exits_without_management_port(site):
+    """After release 1.3, ovnkube exits when that representor disappears (node/managementport/port_dpu_linux.go)."""
+    return int(site.vm.run(f"grep -c '^F.*neither renamed management port' /run/pod/{OVNKUBE}.log").stdout)
+
+
 def host_rebooted(site):
+    earlier_exits = exits_without_management_port(site)
     site.vm.knob(0, "host_vfs", 0)
     site.vm.sh("ip -n host link set hostpf0 down")
     site.wait(lambda record: record.lost() > 20, "the host to be down for a while")
-    assert site.record().restarts == 0, "ovnkube cannot start without the host's functions"
+    has_exited = exits_without_management_port(site) > earlier_exits
+    assert site.record().restarts == int(has_exited), "ovnkube cannot start without the host's functions"
     site.begin_record()
     site.vm.sh(f"ip -n host link set hostpf0 up; ip -n host route replace default via {site.gateway}")
     site.create_functions()
