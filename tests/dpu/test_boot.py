@@ -75,9 +75,11 @@ def test_machine_config_alone_installs_the_agent(member):
     member.registry.start()
     member.registry.archive("dpu-agent", agent_archive())
     name = member.image(digest_of(agent_archive()))
-    vm.service("keep", f"until [ -e {TREES}/new ]; do sleep 0.1; done; podman tag {name} {KEPT}")
+    # Nothing polls during the pull, because that would take most of the emulated CPU.
+    vm.sh(f"systemd-run --path-property=PathExists={TREES}/new --remain-after-exit podman tag {name} {KEPT}")
+    dpu.wait_for_log(vm, "dpu-agent-image", "is in place", timeout=LONG)
     # The host has had no port in this boot, so nothing waits for the next one.
-    dpu.ready(vm, timeout=LONG)
+    dpu.ready(vm)
     assert dpu.sets(vm) == [1, 1]
     dpu.pings(vm)
 
