@@ -43,6 +43,17 @@ def vm(running_dpu_vm):
     return running_dpu_vm
 
 
+@pytest.fixture
+def joined(vm, infra, tmp_path):
+    """The DPU has its Node and the kubelet's credentials, and no agent runs."""
+    stop(vm)
+    infra.wait_api()
+    infra.admin.delete("v1/Node", NODE)  # it may have the report of an earlier test
+    infra.admin.create(simulated_nodes.dpu_node(NODE, "198.51.100.31"))
+    vm.sh(f"date --set=@{time.time():.3f}")
+    join(vm, infra, NODE, tmp_path / "host")
+
+
 def report(infra):
     return node_report.parse(infra.admin.get("v1/Node", NODE)["metadata"]["annotations"])
 
@@ -95,7 +106,10 @@ def test_reports_once_joined_and_clock_is_right(vm, infra, tmp_path):
     status(vm, lambda document: document["reportError"] == "", "the error to be gone")
 
 
+@pytest.mark.usefixtures("joined")
 def test_report_tracks_changes_and_outlives_agent(vm, infra):
+    quick_start(vm)
+    reported(infra, State.READY)
     before = infra.admin.get("v1/Node", NODE)
     vm.sh("ovs-vsctl del-br br-ex")
     assert reported(infra, State.PROGRESSING).message.startswith("Open vSwitch has no bridge br-ex (it has: ")
@@ -112,6 +126,7 @@ def test_report_tracks_changes_and_outlives_agent(vm, infra):
     assert after == before
 
 
+@pytest.mark.usefixtures("joined")
 def test_card_telemetry_reaches_the_node(vm, infra):
     """`tests/cluster/test_metrics.py` follows the annotation to Prometheus, and `test_telemetry.py` the whole way."""
     vm.knob(0, "stored_firmware", UPDATE)
@@ -138,6 +153,7 @@ def test_card_telemetry_reaches_the_node(vm, infra):
         ),
     )
     try:
+        reported(infra, State.READY)
         eventually(
             lambda: report(infra).card == expected,
             "the card's telemetry",
@@ -158,6 +174,7 @@ def test_card_telemetry_reaches_the_node(vm, infra):
         vm.knob(1, "fw_fatal_error", 0)
 
 
+@pytest.mark.usefixtures("joined")
 def test_held_step_runs_once_host_is_drained(vm, infra):
     configure(vm)
     vm.sh("ovs-vsctl del-port br-ex c1pf0hpf -- add-br br-other -- add-port br-other c1pf0hpf")
