@@ -227,3 +227,9 @@ class Claim(NamedTuple):
     """The tenant nodes that its DPUs are mapped to, whether or not they can serve them yet."""
     impaired: Mapping[str, DpuService] = {}
     """By host, the DPUs that are being updated, or do not simply serve."""
+
+    @property
+    def is_unread(self) -> bool:
+        """Whether it shows nothing about the service of any host, as before the Leases have been read."""
+        unread = {host for host, dpu in self.impaired.items() if dpu.evidence is Evidence.UNREAD}
+        return self.hosts <= unread
