@@ -5,6 +5,7 @@ the name has the content's hash, and other scripts reach a DPU only with a new p
 """
 
 import re
+from functools import cache
 
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.kinds import CONFIG_MAP, Obj
@@ -17,6 +18,7 @@ _HASH_DIGITS = 10
 _NAME = re.compile(rf"{SCRIPTS}(-[0-9a-f]{{{_HASH_DIGITS}}})?")
 
 
+@cache
 def scripts_name() -> str:
     return f"{SCRIPTS}-{content_hash(scripts())[:_HASH_DIGITS]}"
 

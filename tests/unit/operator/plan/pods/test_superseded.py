@@ -41,7 +41,9 @@ def earlier(request, world, monkeypatch):
         world.edit(OPERAND, lambda live: mounted_scripts(live).update(name=ref.name))
         world.daemon_set_controller()
     monkeypatch.setattr(script_map, "scripts", lambda: scripts() | {"probe.sh": "exit 1"})
-    return ref
+    script_map.scripts_name.cache_clear()
+    yield ref
+    script_map.scripts_name.cache_clear()
 
 
 def test_scripts_stay_unchanged_until_the_last_pod_is_replaced(world, earlier):
