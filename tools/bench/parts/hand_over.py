@@ -97,10 +97,12 @@ def _roll_out(environment: Environment, size: int, rest_seconds: float) -> Raw:
     with_hosts = _requests_at_rest(environment, rest_seconds)
     environment.close_idle_connections()
     environment.admin.patch(KIND, RESOURCE, {"spec": {"hosts": None}}, TENANT)
+    without_hosts = _requests_at_rest(environment, rest_seconds)
     return {
         "seconds": seconds,
         "copy_ms": {"at_rest": at_rest, "during": during},
-        "rest_requests": {"with": with_hosts, "without": _requests_at_rest(environment, rest_seconds)},
+        "rest_requests": {"with": len(with_hosts), "without": len(without_hosts)},
+        "rest_request_lines": {"with": with_hosts, "without": without_hosts},
     }
 
 
@@ -114,14 +116,14 @@ def _copy_times(side: Side, is_over: Callable[[], bool]) -> Raw:
     return {f"p{each}": round(percentile(times, each), 1) for each in (50, 99)}
 
 
-def _requests_at_rest(environment: Environment, seconds: float) -> int:
-    """Count the operator's requests to both clusters, except for the renewals of its Lease and watches."""
+def _requests_at_rest(environment: Environment, seconds: float) -> list[str]:
+    """List the operator's requests to both clusters, except for the renewals of its Lease and watches."""
     time.sleep(SETTLE)
     trails = environment.trails()
     since = time.time()
     time.sleep(seconds)
     found = (each for log, user in trails.values() for each in requests_in_window(log.read(), user, since, time.time()))
-    return sum(each.verb != "watch" and each.resource != "leases" for each in found)
+    return [f"{each.verb} {each.uri}" for each in found if each.verb != "watch" and each.resource != "leases"]
 
 
 def _forced(size: int, reboot_seconds: float) -> float:
