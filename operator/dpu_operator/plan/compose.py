@@ -138,7 +138,7 @@ def with_layout(
         dry_runs=plan_dry_runs(infra, layout.dependent_hosts),
         has_hosts=layout.has_hosts,
         stuck_hosts=stuck_pods.hosts_to_list(infra, tenant, mapped),
-        suspected_hosts=stuck_pods.suspected_hosts(services),
+        suspected_hosts=stuck_pods.suspected_hosts(services, layout.mapping.dpus),
         wants_card_macs=layout.wants_card_macs,
         wants_host_ovnkube_pods=host_ovnkube.needs_pods(tenant),
         node_notes=tuple(dict.fromkeys((*layout.node_notes, *drain_notes, *warnings(members, evaluation.records)))),

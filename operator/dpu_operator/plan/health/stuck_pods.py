@@ -5,7 +5,7 @@ published, and so does an operator that has just started or can't list a host's 
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import map_at, text_at
@@ -28,9 +28,10 @@ _GRANT_LISTS = (
 _AFTER_A_CRASH = (Evidence.OVNKUBE_DOWN, Evidence.OVNKUBE_STARTING, Evidence.HOST_OVNKUBE_DOWN, Evidence.LEASE_EXPIRED)
 
 
-def suspected_hosts(services: Services) -> frozenset[str]:
-    """Return the hosts that may just have rejected their pods, or whose DPU may hang on a finished one."""
-    running = (each for each in services.values() if each.is_ready and each.work not in MOVES)
+def suspected_hosts(services: Services, own_hosts: Container[str]) -> frozenset[str]:
+    """Return the resource's hosts that may just have rejected their pods, or whose DPU may hang on a finished one."""
+    own = (each for each in services.values() if each.host in own_hosts)
+    running = (each for each in own if each.is_ready and each.work not in MOVES)
     return frozenset(each.host for each in running if each.evidence in _AFTER_A_CRASH)
 
 

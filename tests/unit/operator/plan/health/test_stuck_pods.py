@@ -10,6 +10,7 @@ from dpu_operator.commands.status.plan.trouble import by_conditions
 from dpu_operator.model.clusters import DrainPermissions
 from dpu_operator.model.leases import HostLeases
 from dpu_operator.model.pod_waits import ListGap
+from dpu_operator.model.service import Claim, DpuService, Evidence
 from dpu_operator.observe.scope import operand_pod, polled_pod
 from dpu_operator.plan.health.pod_connections import Waits, as_finished
 from dpu_operator.plan.maintenance.reboots import EVICT
@@ -192,6 +193,16 @@ def test_hung_start_does_not_show_that_traffic_has_stopped(lease_age):
     world = with_unready_ovnkube(lease_age=lease_age)
     record = faults.record(world).host_service
     assert (record.evidence, record.service, record.traffic) == ("OvnKubeStarting", "CutOff", "Unknown")
+    assert world.plan().suspected_hosts == {faults.HOST}
+
+
+def test_host_of_a_sibling_is_not_suspected():
+    world = with_unready_ovnkube()
+    own = next(node for node in world.tenant.nodes if node["metadata"]["name"] == faults.HOST)
+    other = own | {"metadata": {"name": "other-host", "labels": own["metadata"]["labels"]}}
+    world.tenant = dataclasses.replace(world.tenant, nodes=(*world.tenant.nodes, other))
+    claim = Claim(frozenset({"other-host"}), {"other-host": DpuService(Evidence.OVNKUBE_DOWN, "other-dpu")})
+    world.infra_changes["siblings"] = {"other/cluster": claim}
     assert world.plan().suspected_hosts == {faults.HOST}
 
 
